@@ -19,7 +19,7 @@ struct AcceptTests {
 
     @Test func `a browser's stream that is refused for now can be taken up again`() throws {
         var traits = RequestTraits(flags: .events)
-        let context = AnswerContext(revision: Revision(7))
+        let context = ResponseContext(revision: Revision(7))
         let refused = api.problem(.noLeader, traits: traits, context: context)
         #expect(refused.status == 200)
         #expect(refused.fieldText("Content-Type") == "text/event-stream")

@@ -10,7 +10,7 @@ import Testing
 import WatchProtocol
 
 @Suite struct `The record of requests` {
-    private func asked(
+    private func requestContext(
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) -> AuditedRequest {
         let request = request(method, target, fields, body: body)
@@ -41,7 +41,7 @@ import WatchProtocol
     func `has what is to change something, and no renewals`(
         _ method: HTTP.Method, _ target: String, _ body: String, _ isChange: Bool
     ) {
-        #expect(asked(method, target, body: body).isChange == isChange)
+        #expect(requestContext(method, target, body: body).isMutating == isChange)
     }
 
     @Test(arguments: [
@@ -49,21 +49,21 @@ import WatchProtocol
         ("/kv/../x", "../x"), ("/kv/a%0Ab", "a\nb"),
     ])
     func `names a key in one way, however it was written`(_ target: String, _ name: String) throws {
-        let line = try line(asked(.put, target, body: "x"))
+        let line = try line(requestContext(.put, target, body: "x"))
         #expect(line["name"]?.string == name && line["route"]?.string == "/kv/{key...}")
     }
 
     @Test func `names what has two names, what is no text, and what leads nowhere`() throws {
-        let link = asked(.put, "/faults/links/n1/n2?ttl=1s", body: #"{"drop":1}"#)
+        let link = requestContext(.put, "/faults/links/n1/n2?ttl=1s", body: #"{"drop":1}"#)
         #expect(try line(link)["name"]?.string == "n1/n2")
-        #expect(try line(asked(.put, "/kv/%ff", body: "x"))["name_b64"]?.string == "/w==")
-        let lost = try line(asked(.put, "/nowhere/x", body: "x"))
+        #expect(try line(requestContext(.put, "/kv/%ff", body: "x"))["name_b64"]?.string == "/w==")
+        let lost = try line(requestContext(.put, "/nowhere/x", body: "x"))
         #expect(lost["route"] == .null && lost["name"]?.string == "/nowhere/x")
     }
 
     @Test func `names what the body names`() throws {
         func items(_ target: String, _ body: String) throws -> [String?]? {
-            try line(asked(.post, target, body: body))["items"]?.elements?.map(\.string)
+            try line(requestContext(.post, target, body: body))["items"]?.elements?.map(\.string)
         }
         let nested = #"{"then":[{"put":{"key":"a","value":"1"}},{"txn":{"then":[{"delete":{"key":"b"}}]}}]}"#
         #expect(try items("/txn", nested) == ["a", "b"])
@@ -73,24 +73,24 @@ import WatchProtocol
     }
 
     @Test func `tells parameters that say what it is about, and no others`() throws {
-        let range = asked(.delete, "/kv?prefix=tmp/")
+        let range = requestContext(.delete, "/kv?prefix=tmp/")
         #expect(try line(range)["parameters"]?["prefix"]?.string == "tmp/")
-        let claim = asked(.post, "/elections/e/campaign?candidate=me&value=hidden&ttl=5s")
-        let told = try line(claim)["parameters"]
-        #expect(told?.members?.map(\.name) == ["candidate"])
+        let claim = requestContext(.post, "/elections/e/campaign?candidate=me&value=hidden&ttl=5s")
+        let render = try line(claim)["parameters"]
+        #expect(render?.members?.map(\.name) == ["candidate"])
     }
 
     @Test func `has no value, no password and no token`() throws {
         let secret = "hidden-9f"
         let requests = [
-            asked(.put, "/kv/a", body: secret),
-            asked(
+            requestContext(.put, "/kv/a", body: secret),
+            requestContext(
                 .put, "/kv/a?password=\(secret)", ["Authorization": "Bearer parley-a-\(secret)"], body: "x"),
-            asked(.put, "/auth/users/zoe", body: #"{"password":"\#(secret)"}"#),
-            asked(.post, "/txn", body: #"{"then":[{"put":{"key":"a","value":"\#(secret)"}}]}"#),
-            asked(.post, "/messages/n1", body: secret),
-            asked(.post, "/tasks", body: #"{"kind":"k","payload":"\#(secret)"}"#),
-            asked(.post, "/leases?ttl=5s&meta=\(secret)"),
+            requestContext(.put, "/auth/users/zoe", body: #"{"password":"\#(secret)"}"#),
+            requestContext(.post, "/txn", body: #"{"then":[{"put":{"key":"a","value":"\#(secret)"}}]}"#),
+            requestContext(.post, "/messages/n1", body: secret),
+            requestContext(.post, "/tasks", body: #"{"kind":"k","payload":"\#(secret)"}"#),
+            requestContext(.post, "/leases?ttl=5s&meta=\(secret)"),
         ]
         for request in requests {
             let text = String(decoding: api.line(of: AuditRecord(request), .lines), as: UTF8.self)
@@ -99,8 +99,8 @@ import WatchProtocol
     }
 
     @Test func `says who, from where, and how it ended`() throws {
-        let line = try line(asked(.put, "/kv/a", body: "x")) { record in
-            (record.who, record.address) = (Principal(user: "zoe", token: "ab12"), "10.0.0.9")
+        let line = try line(requestContext(.put, "/kv/a", body: "x")) { record in
+            (record.principal, record.address) = (Principal(user: "zoe", token: "ab12"), "10.0.0.9")
             (record.status, record.problem) = (403, .permissionDenied)
             record.requestID = RequestID(high: 1, low: 2)
         }
@@ -111,8 +111,8 @@ import WatchProtocol
     }
 
     @Test func `knows a refusal by its answer, also by one that is a stream`() {
-        let refusal = api.problem(.permissionDenied, context: Fixture().context)
-        #expect(refusal.problem == .permissionDenied && refusal.problem?.isRefusal == true)
+        let rejection = api.problem(.permissionDenied, context: Fixture().context)
+        #expect(rejection.problem == .permissionDenied && rejection.problem?.isAccessDenial == true)
         let traits = RequestTraits(flags: .events)
         let stream = api.problem(.tooManyWatchers, traits: traits, context: Fixture().context)
         #expect(stream.status == 200 && stream.problem == .tooManyWatchers)
@@ -126,18 +126,18 @@ import WatchProtocol
 
     @Test func `is listed, or followed`() throws {
         func ask(_ target: String, _ fields: [String: String] = [:]) throws -> AuditPlan {
-            guard case .audit(let asked) = plan(.get, target, fields) else {
+            guard case .audit(let request) = plan(.get, target, fields) else {
                 throw Unexpected(plan(.get, target, fields))
             }
-            return asked
+            return request
         }
-        guard case .list(100) = try ask("/audit").form, case .list(7) = try ask("/audit?max=7").form else {
+        guard case .list(100) = try ask("/audit").mode, case .list(7) = try ask("/audit?max=7").mode else {
             Issue.record("not a list")
             return
         }
         let some = try ask("/audit?user=zoe&after=1f-7&wait=0s&max=3")
         #expect(some.query == AuditQuery(user: "zoe", after: TransitionID(process: 0x1f, number: 7)))
-        guard case .follow(.lines, most: 3, wait: .zero) = some.form else {
+        guard case .follow(.lines, maximum: 3, wait: .zero) = some.mode else {
             Issue.record("not a stream")
             return
         }

@@ -5,7 +5,7 @@ import Testing
 @testable import API
 
 @Suite struct `Backups` {
-    private static let note = BackupNote(
+    private static let note = BackupInfo(
         id: BackupID(index: LogIndex(7), term: Term(2)), bytes: 1_000, revision: Revision(5),
         time: WallTime(milliseconds: 0), checksum: 0x0102_0304)
 
@@ -16,7 +16,7 @@ import Testing
         #expect(id == Self.note.id)
         return api.head(
             of: Self.note, part, traits: plan.traits,
-            context: AnswerContext(revision: Revision(9), term: Term(2), leader: nil))
+            context: ResponseContext(revision: Revision(9), term: Term(2), leader: nil))
     }
 
     @Test func `are sent whole, with a name and a digest`() throws {

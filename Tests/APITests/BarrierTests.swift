@@ -7,11 +7,11 @@ import Testing
 
 @Suite struct `Barriers` {
     @Test func `say what a word can be that is none`() {
-        for (target, words) in [
+        for (target, description) in [
             ("/barriers/b?parties=2&generations=x", "generations must be one of cyclic, once, not 'x'"),
             ("/groups/g?strategy=x", "strategy must be one of consistent_hash, round_robin, sticky, not 'x'"),
         ] {
-            #expect(immediate(.put, target)?.json["detail"]?.string == words)
+            #expect(immediate(.put, target)?.json["detail"]?.string == description)
         }
         let short = immediate(.post, "/groups/g/join?worker=a&ttl=1ms")?.json["detail"]?.string
         #expect(short == "ttl must be from 1s to 24h, not '1ms'")
@@ -39,13 +39,13 @@ import Testing
         var fixture = Fixture()
         let plan = try write(.post, "/barriers/b/arrive?member=w1&parties=2&wait=60s")
         let outcome = fixture.apply(plan.operation(at: .zero))
-        guard case .coordinated(let told) = outcome, told.isWaiting else {
+        guard case .coordinated(let render) = outcome, render.isWaiting else {
             Issue.record("does not wait: \(outcome)")
             return
         }
-        _ = fixture.keyspace.takeNews()
+        _ = fixture.keyspace.takeNotifications()
         _ = try fixture.answer(.post, "/barriers/b/arrive?member=w2")
-        let settled = fixture.keyspace.takeNews().compactMap { news -> CoordinationOutcome? in
+        let settled = fixture.keyspace.takeNotifications().compactMap { news -> CoordinationOutcome? in
             if case .settled(_, let outcome) = news { outcome } else { nil }
         }
         let response = api.render(write: plan, outcome: .coordinated(settled[0]), context: fixture.context)
@@ -54,7 +54,7 @@ import Testing
 
     @Test func `say who broke them, until they are reset`() throws {
         var fixture = Fixture()
-        fixture.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
+        fixture.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         let arrived = try fixture.answer(.post, "/barriers/b/arrive?member=w1&parties=3&lease=l")
         #expect(arrived.status == 202)
         let members = try #require(try fixture.get("/barriers/b")).json["members"]

@@ -11,22 +11,22 @@ import Testing
     /// Returns the response of a node with these clocks.
     private static func answer(
         _ method: HTTP.Method, _ target: String, _ body: String? = nil, _ clocks: inout ProcessClocks,
-        errorBound: Instant.Span? = nil
+        errorBound: Instant.TimeAmount? = nil
     ) throws -> HTTP.Response {
-        guard case .local(let plan) = plan(method, target, body: body), case .clock(let question) = plan.view
+        guard case .local(let plan) = plan(method, target, body: body), case .clock(let query) = plan.view
         else { throw Unexpected(plan(method, target, body: body)) }
-        var refusal: ClockError?
-        switch question {
+        var rejection: ClockError?
+        switch query {
         case .read, .now, .skew: break
         case .tick: clocks.tick(at: wall)
         case .observe(let stamp):
-            do { try clocks.observe(stamp, at: wall) } catch { refusal = error }
+            do { try clocks.observe(stamp, at: wall) } catch { rejection = error }
         }
         var status = NodeStatus()
         status.clock = ClockStatus(
             wall: wall, monotonic: .zero + .seconds(9), errorBound: errorBound, stamp: clocks.stamp)
-        status.clock?.refusal = refusal
-        return api.render(local: plan, status: status, context: AnswerContext(revision: Revision(1)))
+        status.clock?.rejection = rejection
+        return api.render(local: plan, status: status, context: ResponseContext(revision: Revision(1)))
     }
 
     @Test func `are shown, moved by events, and set by what is received`() throws {
@@ -50,15 +50,15 @@ import Testing
         guard case .local(let plan) = plan(.get, "/clock/skew") else { throw Unexpected(plan(.get, "/")) }
         var status = NodeStatus()
         status.clock = ClockStatus(wall: Self.wall, monotonic: .zero, errorBound: nil, stamp: Stamp())
-        var json = api.render(local: plan, status: status, context: AnswerContext(revision: Revision(1)))
+        var json = api.render(local: plan, status: status, context: ResponseContext(revision: Revision(1)))
         #expect(json.json["agreement"] == .null)
         status.clock?.rows = [
             .init(name: "n1", offsets: [("n2", 4_900, 201)], age: .zero),
             .init(name: "n2", offsets: [("n1", -4_950, 150)], age: .milliseconds(400)),
         ]
         status.clock?.agreement = ClockAgreement(
-            of: [OffsetInterval(least: 4_699, most: 5_101)], clocks: 2)
-        json = api.render(local: plan, status: status, context: AnswerContext(revision: Revision(1)))
+            of: [OffsetInterval(lowerBound: 4_699, upperBound: 5_101)], clocks: 2)
+        json = api.render(local: plan, status: status, context: ResponseContext(revision: Revision(1)))
         let skew = try #require(json.json["skew"])
         #expect(skew["n1"]?["offsets"]?["n2"]?["offset_ms"]?.double == 4.9)
         #expect(skew["n2"]?["offsets"]?["n1"]?["error_ms"]?.double == 0.15)
@@ -142,7 +142,7 @@ import Testing
     }
 
     @Test func `a request may carry one time, which is one`() throws {
-        func carried(_ fields: [(name: String, value: String)]) -> NativeAPI.CarriedTime {
+        func carried(_ fields: [(name: String, value: String)]) -> HTTPAPI.ClockHeader {
             api.clock(of: HTTP.Request(method: .get, target: "/kv/a", fields: fields, body: []))
         }
         let text = "2026-11-22T10:52:33.120Z/00ff"
@@ -159,11 +159,11 @@ import Testing
             #expect(response.status == 400 && response.code == "bad_request")
             #expect(response.json["header"]?.string == "Parley-Clock")
         }
-        let refusal = api.refuse(
-            request(.put, "/kv/a", body: "1"), .ahead(milliseconds: 10_001, most: .seconds(10)),
-            context: AnswerContext(revision: Revision(1)))
-        #expect(refusal.status == 400 && refusal.code == "clock_ahead")
-        #expect(refusal.json["applied"]?.string == "no")
+        let rejection = api.reject(
+            request(.put, "/kv/a", body: "1"), .ahead(milliseconds: 10_001, limit: .seconds(10)),
+            context: ResponseContext(revision: Revision(1)))
+        #expect(rejection.status == 400 && rejection.code == "clock_ahead")
+        #expect(rejection.json["applied"]?.string == "no")
     }
 
     @Test func `are a part of the node's state`() throws {
@@ -172,7 +172,7 @@ import Testing
         clocks.tick(at: Self.wall)
         var status = NodeStatus()
         status.clock = ClockStatus(wall: Self.wall, monotonic: .zero, errorBound: nil, stamp: clocks.stamp)
-        let context = AnswerContext(revision: Revision(1))
+        let context = ResponseContext(revision: Revision(1))
         let state = api.render(local: plan, status: status, context: context).json
         #expect(state["clocks"]?["hlc"]?.string == "2026-11-22T10:52:33.120Z/0000")
         #expect(state["clocks"]?["vector"]?["n1"]?.integer == 1)

@@ -17,7 +17,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     ]
 
     private func isDenied(_ plan: Plan) -> Bool {
-        if case .answer(let response) = plan { response.problem == .originDenied } else { false }
+        if case .response(let response) = plan { response.problem == .originDenied } else { false }
     }
 
     @Test(arguments: foreign)
@@ -39,7 +39,9 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
             ])
         // Cross-check against the permissions in the route table.
         for entry in RouteEntry.all where entry.method == .get {
-            guard case .right(let right, _, _) = entry.demand, right == .write || right == .acquire else {
+            guard case .permission(let permission, _, _) = entry.authorization,
+                permission == .write || permission == .acquire
+            else {
                 continue
             }
             #expect(denied.contains(entry.pattern), "\(entry.name)")
@@ -62,7 +64,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     func `are not those of programs, of the node's own pages or of allowed ones`(_ fields: [String: String]) {
         var settings = settings
         settings.corsOrigins = ["http://ops.example"]
-        let plan = NativeAPI(settings: settings).plan(for: request(.get, "/leases/a/hold", fields))
+        let plan = HTTPAPI(settings: settings).plan(for: request(.get, "/leases/a/hold", fields))
         #expect(plan.hasSideEffects)
     }
 }
@@ -88,9 +90,9 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
 
     @Test func `may ask whether a node leads, but not which one does`() throws {
         let route = try #require(api.planAndRoute(for: request(.head, "/leader")).route)
-        #expect(NativeAPI.isPublic(.head, route))
-        #expect(!NativeAPI.isPublic(.get, route) && !NativeAPI.isPublic(.options, route))
-        let opened = RoutePlace.all.filter { NativeAPI.isPublic(.head, $0) != NativeAPI.isPublic(.get, $0) }
+        #expect(HTTPAPI.isPublic(.head, route))
+        #expect(!HTTPAPI.isPublic(.get, route) && !HTTPAPI.isPublic(.options, route))
+        let opened = RouteIndex.all.filter { HTTPAPI.isPublic(.head, $0) != HTTPAPI.isPublic(.get, $0) }
         #expect(opened == [route])
     }
 }

@@ -21,14 +21,14 @@ private struct Surprise: Error {}
     @Test func `are published for an hour unless said`() throws {
         guard
             case .publish("deploy", Array("v42".utf8), .seconds(3_600)) =
-                try ask(.post, "/events/deploy?scope=all", body: "v42").question
+                try ask(.post, "/events/deploy?scope=all", body: "v42").action
         else { throw Surprise() }
-        guard case .publish("a/b", [], .seconds(600)) = try ask(.post, "/events/a%2Fb?ttl=10m").question
+        guard case .publish("a/b", [], .seconds(600)) = try ask(.post, "/events/a%2Fb?ttl=10m").action
         else { throw Surprise() }
     }
 
     @Test func `are listed, or followed as lines or server-sent events`() throws {
-        let all = try ask(.get, "/events").question
+        let all = try ask(.get, "/events").action
         guard case .list(EventQuery(topic: nil, after: nil), limit: 1_000) = all else {
             Issue.record("\(all)")
             return
@@ -36,15 +36,15 @@ private struct Surprise: Error {}
         let id = try #require(EventID("1-18f2a-7"))
         guard
             case .list(EventQuery(topic: "t", after: id), limit: 5) =
-                try ask(.get, "/events?topic=t&after=1-18f2a-7&max=5").question
+                try ask(.get, "/events?topic=t&after=1-18f2a-7&max=5").action
         else { throw Surprise() }
         guard
-            case .follow(EventQuery(topic: "t", after: nil), .lines, most: nil, wait: .seconds(60)?) =
-                try ask(.get, "/events?topic=t&wait=1m").question
+            case .follow(EventQuery(topic: "t", after: nil), .lines, maximum: nil, wait: .seconds(60)?) =
+                try ask(.get, "/events?topic=t&wait=1m").action
         else { throw Surprise() }
         let resumed = try ask(
             .get, "/events?max=2", ["Accept": "text/event-stream", "Last-Event-ID": "1-18f2a-7"])
-        guard case .follow(EventQuery(topic: nil, after: id), .events, most: 2, wait: nil) = resumed.question
+        guard case .follow(EventQuery(topic: nil, after: id), .events, maximum: 2, wait: nil) = resumed.action
         else { throw Surprise() }
     }
 
@@ -70,23 +70,23 @@ private struct Surprise: Error {}
 
     @Test func `carry the times of their publication`() throws {
         let stamp = Stamp(lamport: 7, hybrid: HybridTime(WallTime(milliseconds: 5), 3))
-        var events = Gossip.Events(own: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
-        var effects: [Gossip.Events.Effect] = []
+        var events = Gossip.EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
+        var effects: [Gossip.EventGossip.Effect] = []
         let news: [UInt8] = [0, 255]
         let id = try events.publish(
-            topic: "t", body: EventStamp.seal(stamp, before: news), ttl: .seconds(1), at: .zero,
+            topic: "t", body: EventStamp.encode(stamp, before: news), ttl: .seconds(1), at: .zero,
             into: &effects)
-        let opened = try #require(events.event(id).flatMap(EventStamp.open))
+        let opened = try #require(events.event(id).flatMap(EventStamp.decode))
         #expect(opened.event.body == news && opened.stamp == stamp)
         var short = try #require(events.event(id))
         short.body = Array(short.body.prefix(EventStamp.byteCount - 1))
-        #expect(EventStamp.open(short) == nil)
+        #expect(EventStamp.decode(short) == nil)
         // Out-of-range times would crash the code that formats them.
         for wall in [Int64.min, -1, 253_402_300_800_000, .max] {
             var odd = try #require(events.event(id))
             let stamp = Stamp(lamport: 1, hybrid: HybridTime(WallTime(milliseconds: wall)))
-            odd.body = EventStamp.seal(stamp, before: news)
-            #expect(EventStamp.open(odd) == nil)
+            odd.body = EventStamp.encode(stamp, before: news)
+            #expect(EventStamp.decode(odd) == nil)
         }
     }
 }

@@ -23,7 +23,7 @@ import Testing
         var effect = LinkEffect()
         effect.drop = 0.1
         effect.delay = FaultDelay(
-            least: .milliseconds(20), greatest: .milliseconds(200), distribution: .pareto)
+            minimum: .milliseconds(20), maximum: .milliseconds(200), distribution: .pareto)
         effect.duplicate = 0.05
         effect.reorder = 0.2
         effect.seed = 42
@@ -36,7 +36,7 @@ import Testing
             try Self.fault(.put, "/faults/links/*/%2A?ttl=500ms", #"{"block":true}"#).action
                 == .link(from: "*", to: "*", block, hasSeed: false, ttl: .milliseconds(500)))
         var slow = LinkEffect()
-        slow.delay = FaultDelay(least: .milliseconds(50), greatest: .milliseconds(50))
+        slow.delay = FaultDelay(minimum: .milliseconds(50), maximum: .milliseconds(50))
         #expect(
             try Self.fault(.put, "/faults/links/a/*", #"{"delay_ms":50,"ttl":600}"#).action
                 == .link(from: "a", to: "*", slow, hasSeed: false, ttl: .seconds(600)))
@@ -151,10 +151,13 @@ import Testing
         guard case .link(_, _, let effect, _, _) = plan.action else { throw Unexpected(.fault(plan)) }
         let item = FaultStatus.Item(
             id: "n1-1", kind: .link(from: "n1", to: "*", effect),
-            expires: WallTime(milliseconds: 1_795_344_753_120), left: .milliseconds(900), hits: FaultHits())
+            expires: WallTime(milliseconds: 1_795_344_753_120), remaining: .milliseconds(900),
+            hits: FaultHits())
         var status = FaultStatus(items: [item], total: FaultHits())
-        (status.isNew, status.appliedOn, status.unreachable, status.refused) = (true, ["n1"], ["n2"], ["n3"])
-        let context = AnswerContext(revision: Revision(1))
+        (status.isNew, status.appliedOn, status.unreachable, status.rejectedBy) = (
+            true, ["n1"], ["n2"], ["n3"]
+        )
+        let context = ResponseContext(revision: Revision(1))
         let response = api.render(fault: plan, status: status, context: context)
         #expect(response.status == 201)
         let json = response.json
@@ -174,9 +177,10 @@ import Testing
 
     @Test func `are a part of the node's state, and of its health while they act`() throws {
         let pause = FaultStatus.Item(
-            id: "n1-3", kind: .pause("n2"), expires: WallTime(milliseconds: 0), left: .zero, hits: FaultHits()
+            id: "n1-3", kind: .pause("n2"), expires: WallTime(milliseconds: 0), remaining: .zero,
+            hits: FaultHits()
         )
-        let context = AnswerContext(revision: Revision(1))
+        let context = ResponseContext(revision: Revision(1))
         for (items, isShown) in [([pause], true), ([], false)] {
             var node = NodeStatus()
             node.faults = FaultStatus(items: items, total: FaultHits())

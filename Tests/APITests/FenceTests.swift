@@ -17,24 +17,24 @@ import Testing
     }
 
     @Test func `name locks, and other things by their collection, in header and parameter`() throws {
-        let lock = Fence(SeatName(.lock, "cron"), token: 17)
+        let lock = Fence(LockID(.lock, "cron"), token: 17)
         #expect(try fences(.put, "/kv/a") == [])
         #expect(try fences(.put, "/kv/a?fence=cron:17") == [lock])
         #expect(try fences(.put, "/kv/a", ["Parley-Fence": "cron=17"]) == [lock])
         let all = [
-            lock, Fence(SeatName(.lock, "a/b,c:d=é"), token: 1), Fence(SeatName(.election, "e"), token: 2),
-            Fence(SeatName(.semaphore, "s"), token: .max),
+            lock, Fence(LockID(.lock, "a/b,c:d=é"), token: 1), Fence(LockID(.election, "e"), token: 2),
+            Fence(LockID(.semaphore, "s"), token: .max),
         ]
         let name = "a%2Fb%2Cc%3Ad%3D%C3%A9"
-        let most = "18446744073709551615"
+        let maximum = "18446744073709551615"
         #expect(
             try fences(
                 .put, "/kv/a",
-                ["Parley-Fence": "cron=17, locks/\(name)=1 ,elections/e=2,semaphores/s=\(most)"])
+                ["Parley-Fence": "cron=17, locks/\(name)=1 ,elections/e=2,semaphores/s=\(maximum)"])
                 == all)
         let twice = name.replacing("%", with: "%25")
         #expect(
-            try fences(.put, "/kv/a?fence=cron:17,\(twice):1,elections/e:2,semaphores/s:\(most)") == all)
+            try fences(.put, "/kv/a?fence=cron:17,\(twice):1,elections/e:2,semaphores/s:\(maximum)") == all)
         #expect(try fences(.put, "/kv/a?fence=cron:17", ["Parley-Fence": "cron=17"]) == [lock, lock])
     }
 
@@ -69,7 +69,7 @@ import Testing
     func `may be all that change keys and queues`(_ method: HTTP.Method, _ target: String, _ body: String?)
         throws
     {
-        let wanted = [Fence(SeatName(.lock, "l"), token: 3)]
+        let wanted = [Fence(LockID(.lock, "l"), token: 3)]
         #expect(try fences(method, target, ["Parley-Fence": "l=3"], body: body) == wanted)
         let query = target.contains("?") ? "&fence=l:3" : "?fence=l:3"
         #expect(try fences(method, target + query, body: body) == wanted)
@@ -124,13 +124,13 @@ import Testing
             Issue.record("no import")
             return
         }
-        guard case .fenced([Fence(SeatName(.lock, "l"), token: 3)], .batch)? = plan.commands.first?.operation
+        guard case .fenced([Fence(LockID(.lock, "l"), token: 3)], .batch)? = plan.commands.first?.operation
         else {
             Issue.record("not fenced: \(plan.commands)")
             return
         }
         let fixture = Fixture()
-        let stale = Outcome.refused(.fenceStale(Fence(SeatName(.lock, "l"), token: 3), current: 5))
+        let stale = Outcome.rejected(.fenceStale(Fence(LockID(.lock, "l"), token: 3), current: 5))
         let refused = plan.response(after: [.outcome(stale)], fixture.context)
         #expect(refused.status == 412 && refused.code == "fence_stale")
         let lines = #"{"key":"a","value":"1"}"# + "\n" + #"{"key":"a","value":"2"}"#
@@ -153,7 +153,7 @@ import Testing
         func fingerprint(_ fence: String?) throws -> UInt64? {
             var fields = ["Idempotency-Key": "k"]
             if let fence { fields["Parley-Fence"] = fence }
-            return try write(.put, "/kv/a", fields, body: "x").once?.fingerprint
+            return try write(.put, "/kv/a", fields, body: "x").idempotencyKey?.fingerprint
         }
         #expect(try fingerprint("l=3") == fingerprint("l=3"))
         #expect(try fingerprint("l=3") != fingerprint("l=4"))

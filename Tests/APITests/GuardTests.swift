@@ -37,22 +37,23 @@ import Testing
             try transaction(body)
                 == Transaction(
                     conditions: [
-                        .held(Fence(SeatName(.lock, "cron"), token: 17), isWanted: true),
-                        .held(Fence(SeatName(.election, "e"), token: 3), isWanted: false),
-                        .held(Fence(SeatName(.semaphore, "s"), token: 9), isWanted: true),
-                        .lease(key: key("a"), "web", isWanted: true),
-                        .lease(key: [255], "", isWanted: false), .leaseExists("web", isWanted: true),
-                        .leaseExists("web", isWanted: false),
+                        .held(Fence(LockID(.lock, "cron"), token: 17), expected: true),
+                        .held(Fence(LockID(.election, "e"), token: 3), expected: false),
+                        .held(Fence(LockID(.semaphore, "s"), token: 9), expected: true),
+                        .lease(key: key("a"), "web", expected: true),
+                        .lease(key: [255], "", expected: false), .leaseExists("web", expected: true),
+                        .leaseExists("web", expected: false),
                     ],
                     then: [
                         .leasedPut(
                             key: key("a"), value: one, returnPrevious: false,
-                            lease: .own(milliseconds: 30_000)),
+                            lease: .dedicated(milliseconds: 30_000)),
                         .leasedPut(
-                            key: key("b"), value: one, returnPrevious: false, lease: .own(milliseconds: 1_500)
+                            key: key("b"), value: one, returnPrevious: false,
+                            lease: .dedicated(milliseconds: 1_500)
                         ),
                         .leasedPut(key: key("c"), value: one, returnPrevious: true, lease: .existing("web")),
-                        .leasedPut(key: key("d"), value: one, returnPrevious: false, lease: .kept),
+                        .leasedPut(key: key("d"), value: one, returnPrevious: false, lease: .current),
                         .put(key: key("e"), value: one, returnPrevious: false),
                     ]))
     }
@@ -97,9 +98,9 @@ import Testing
         // The limit for leased keys only matters when the API allows keys up to the store's maximum length.
         var wide = settings
         wide.limits.keyBytes = Store.Limits.keyBytes
-        let api = NativeAPI(settings: wide)
+        let api = HTTPAPI(settings: wide)
         func code(_ request: HTTP.Request) -> String? {
-            guard case .answer(let response) = api.plan(for: request) else { return nil }
+            guard case .response(let response) = api.plan(for: request) else { return nil }
             return response.code
         }
         let key = String(repeating: "k", count: Store.Limits.leasedKeyBytes + 1)

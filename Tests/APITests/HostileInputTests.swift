@@ -19,9 +19,11 @@ import Testing
     ]
 
     @Test func `never stop the process`() {
-        var random = SeededGenerator(seed: 7)
+        var random = SeededRandom(seed: 7)
         func word() -> String { Self.pieces[Int(random.next(below: UInt64(Self.pieces.count)))] }
-        func text(_ most: UInt64) -> String { (0...random.next(below: most)).map { _ in word() }.joined() }
+        func text(_ maximum: UInt64) -> String {
+            (0...random.next(below: maximum)).map { _ in word() }.joined()
+        }
         var fixture = Fixture()
         for number in 0..<20 { fixture.put("a\(number)", "v") }
         for _ in 0..<20_000 {
@@ -36,12 +38,12 @@ import Testing
             switch plan {
             case .write(let plan): _ = fixture.apply(plan.operation(at: fixture.keyspace.revision))
             case .read(let plan):
-                if case .answer(let response) = api.render(
+                if case .response(let response) = api.render(
                     read: plan, keyspace: fixture.keyspace, context: fixture.context)
                 {
                     #expect(response.status < 500)
                 }
-            case .answer(let response): #expect(response.status != 500)
+            case .response(let response): #expect(response.status != 500)
             case .importLines, .local, .transfer, .message, .messages, .messageRecord, .broadcast, .events,
                 .transitions, .audit, .fault, .secret, .deferred:
                 break
@@ -59,14 +61,14 @@ import Testing
         while padded.utf8.count % 4 != 0 { padded += "=" }
         let bytes = try #require(Base64.decode(Array(padded.utf8)))
         for revision in [UInt64(0), 1, 22, .max] {
-            for place: [UInt8] in [[0, 0], [0, 1, 255], [1, 5], [2, 9], [3], [0, 200, 1]] {
+            for index: [UInt8] in [[0, 0], [0, 1, 255], [1, 5], [2, 9], [3], [0, 200, 1]] {
                 var writer = ByteWriter(continuing: Array(bytes[..<9]))
                 writer.varint(revision)
-                writer.raw(place)
+                writer.raw(index)
                 var forged: [UInt8] = []
                 Base64.encode(writer.bytes, into: &forged)
                 var encoded: [UInt8] = []
-                Percent.encode(forged, into: &encoded)
+                PercentEncoding.encode(forged, into: &encoded)
                 let target = "/kv?cursor=" + String(decoding: encoded, as: UTF8.self)
                 if immediate(.get, target)?.status == 400 { continue }
                 let status = try #require(try fixture.get(target)).status

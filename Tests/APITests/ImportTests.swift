@@ -7,11 +7,11 @@ import Testing
 
 extension ImportPlan {
     /// Runs the import to its end as a node does. `pauses` counts the steps without a command.
-    func run(_ apply: (Batch, OnceKey?) -> BatchOutcome) -> (plan: ImportPlan, pauses: Int) {
+    func run(_ apply: (Batch, IdempotencyKey?) -> BatchOutcome) -> (plan: ImportPlan, pauses: Int) {
         var (plan, pauses) = (self, 0)
         while true {
             switch plan.next() {
-            case .commit(let batch, let once): plan.record(apply(batch, once))
+            case .commit(let batch, let idempotencyKey): plan.record(apply(batch, idempotencyKey))
             case .pause: pauses += 1
             case .finish: return (plan, pauses)
             }
@@ -29,7 +29,7 @@ extension ImportPlan {
     }
 
     /// Returns the response if the commands have these outcomes. The import must not send more commands.
-    func response(after outcomes: [BatchOutcome], _ context: AnswerContext) -> HTTP.Response {
+    func response(after outcomes: [BatchOutcome], _ context: ResponseContext) -> HTTP.Response {
         var outcomes = outcomes[...]
         return api.render(import: run { _, _ in outcomes.removeFirst() }.plan, context: context)
     }
@@ -44,7 +44,9 @@ extension ImportPlan {
     }
 
     private func carryOut(_ plan: ImportPlan, _ fixture: inout Fixture) -> HTTP.Response {
-        let done = plan.run { batch, once in .outcome(fixture.apply(batch.operation, once: once)) }.plan
+        let done = plan.run { batch, idempotencyKey in
+            .outcome(fixture.apply(batch.operation, idempotencyKey: idempotencyKey))
+        }.plan
         return api.render(import: done, context: fixture.context)
     }
 
@@ -99,7 +101,7 @@ extension ImportPlan {
         let items = try #require(try one.get("/kv")?.json["items"]?.elements)
         #expect(items.map { $0["content_type"]?.string } == ["application/json", nil])
         let lease = try #require(items[1]["lease"]?.string)
-        #expect(one.keyspace.lease(lease)?.terms.timeToLive == 2500)
+        #expect(one.keyspace.lease(lease)?.settings.timeToLive == 2500)
     }
 
     @Test func `carry on after lines that are bad`() throws {

@@ -156,7 +156,7 @@ import Testing
     ])
     func `that make no sense are refused, and the field is named`(_ body: String, _ field: String) throws {
         let plan = api.plan(for: request(.post, "/jobs", body: body))
-        guard case .answer(let response) = plan else {
+        guard case .response(let response) = plan else {
             Issue.record("accepted: \(body)")
             return
         }
@@ -172,7 +172,7 @@ import Testing
             ("/jobs/j-7/parts/0?token=1", "1 2", "bad_json"), ("/jobs/j-7/parts/claim", "", "bad_request"),
             ("/jobs", #"{"parts":[1],"combin":"sum"}"#, "unknown_parameter"),
         ] {
-            guard case .answer(let response) = api.plan(for: request(.post, target, body: body)) else {
+            guard case .response(let response) = api.plan(for: request(.post, target, body: body)) else {
                 Issue.record("accepted: \(target)")
                 continue
             }

@@ -15,12 +15,12 @@ import Testing
         #expect(response.status == 201)
         #expect(response.fieldText("Location") == "/leases/web%201%2F%C3%A9")
         #expect(response.fieldText("Parley-Revision") == "2")
-        let told = response.json
-        #expect(told["id"]?.string == "web 1/é")
-        #expect(told["ttl_ms"]?.integer == 30_000 && told["expires_in_ms"]?.integer == 30_000)
-        #expect(told["granted_revision"]?.integer == 2)
-        #expect(told["name"]?.string == "n" && told["meta"]?.string == "m")
-        #expect(told["on_expire"]?.string == "release" && told["lock_delay_ms"]?.integer == 2_000)
+        let render = response.json
+        #expect(render["id"]?.string == "web 1/é")
+        #expect(render["ttl_ms"]?.integer == 30_000 && render["expires_in_ms"]?.integer == 30_000)
+        #expect(render["granted_revision"]?.integer == 2)
+        #expect(render["name"]?.string == "n" && render["meta"]?.string == "m")
+        #expect(render["on_expire"]?.string == "release" && render["lock_delay_ms"]?.integer == 2_000)
         let shown = try #require(try fixture.get("/leases/web%201%2F%C3%A9"))
         #expect(shown.status == 200 && shown.json["id"]?.string == "web 1/é")
         #expect(shown.json["keys"] == nil)
@@ -136,7 +136,7 @@ import Testing
         let timer = fixture.keyspace.lease("b")?.timer
         context.timeLeft = { $0 == timer ? 1_234 : nil }
         guard
-            case .answer(let response) = api.render(
+            case .response(let response) = api.render(
                 read: try read("/leases"), keyspace: fixture.keyspace, context: context, isFinal: true)
         else {
             Issue.record("no answer")
@@ -149,11 +149,13 @@ import Testing
     }
 
     @Test func `are held when that is asked for`() throws {
-        #expect(try write(.post, "/leases?ttl=5s&hold").hold?.endsAtOnce == false)
-        #expect(try write(.post, "/leases?ttl=5s&hold&on_disconnect=expire").hold?.endsAtOnce == false)
-        #expect(try write(.post, "/leases?ttl=5s&hold&on_disconnect=revoke").hold?.endsAtOnce == true)
-        #expect(try write(.get, "/leases/a/hold").hold?.endsAtOnce == false)
-        #expect(try write(.get, "/leases/a/hold?on_disconnect=revoke").hold?.endsAtOnce == true)
+        #expect(try write(.post, "/leases?ttl=5s&hold").hold?.revokesOnDisconnect == false)
+        #expect(
+            try write(.post, "/leases?ttl=5s&hold&on_disconnect=expire").hold?.revokesOnDisconnect == false)
+        #expect(
+            try write(.post, "/leases?ttl=5s&hold&on_disconnect=revoke").hold?.revokesOnDisconnect == true)
+        #expect(try write(.get, "/leases/a/hold").hold?.revokesOnDisconnect == false)
+        #expect(try write(.get, "/leases/a/hold?on_disconnect=revoke").hold?.revokesOnDisconnect == true)
     }
 
     @Test mutating func `that are held are told in whole lines, and only to those who want a body`() throws {
@@ -180,7 +182,7 @@ import Testing
         let error = try JSONValue(parsing: end)["error"]
         #expect(error?["code"]?.string == "lease_not_found" && error?["status"]?.integer == 404)
         #expect(end.last == UInt8(ascii: "\n") && end.count { $0 == UInt8(ascii: "\n") } == 1)
-        #expect(try JSONValue(parsing: api.byeLine())["bye"]?.string?.isEmpty == false)
+        #expect(try JSONValue(parsing: api.shutdownLine())["bye"]?.string?.isEmpty == false)
     }
 }
 
@@ -228,7 +230,7 @@ import Testing
     @Test mutating func `are refused by name when there is no room`() throws {
         let plan = try write(.put, "/kv/k?ttl=5s", body: "x")
         let response = api.render(
-            write: plan, outcome: .refused(.coordination(.full)), context: fixture.context)
+            write: plan, outcome: .rejected(.coordination(.full)), context: fixture.context)
         #expect(response.status == 507 && response.code == "quota_exceeded")
         #expect(response.json["applied"]?.string == "no" && response.json["retry"]?.string == "safe")
     }

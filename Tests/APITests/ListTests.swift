@@ -177,14 +177,14 @@ import Testing
         var small = settings
         small.limits.pageBytes = 1
         var context = fixture.context
-        context.mayTakeLong = true
+        context.isOffloaded = true
         // A diff's cursor contains its revisions.
         let later = target.hasPrefix("/diff") ? "/diff?prefix=" : target
-        func pages(_ api: NativeAPI) -> [JSONValue] {
+        func pages(_ api: HTTPAPI) -> [JSONValue] {
             var (pages, cursor): ([JSONValue], String?) = ([], "")
             while let query = cursor, pages.count < 20,
                 case .read(let plan) = api.plan(for: request(.get, (query.isEmpty ? target : later) + query)),
-                case .answer(let response) = api.render(
+                case .response(let response) = api.render(
                     read: plan, keyspace: fixture.keyspace, context: context)
             {
                 pages.append(response.json)
@@ -192,7 +192,7 @@ import Testing
             }
             return pages
         }
-        let (whole, parts) = (pages(api), pages(NativeAPI(settings: small)))
+        let (whole, parts) = (pages(api), pages(HTTPAPI(settings: small)))
         #expect(whole.count == 1 && parts.count >= 3)
         for name in ["items", "common_prefixes"] {
             #expect(parts.flatMap { $0[name]?.elements ?? [] } == whole.first?[name]?.elements ?? [])
@@ -202,9 +202,9 @@ import Testing
     @Test func `in another order than the keys' are bounded`() throws {
         var small = settings
         small.limits.sortedCount = 3
-        let api = NativeAPI(settings: small)
+        let api = HTTPAPI(settings: small)
         guard case .read(let plan) = api.plan(for: request(.get, "/kv?sort=value")),
-            case .answer(let response) = api.render(
+            case .response(let response) = api.render(
                 read: plan, keyspace: fixture.keyspace, context: fixture.context)
         else {
             Issue.record("no answer")
@@ -223,7 +223,7 @@ import Testing
         func isLong(_ target: String) throws -> Bool {
             let answer = api.render(
                 read: try read(target), keyspace: fixture.keyspace, context: fixture.context)
-            if case .long = answer { return true }
+            if case .offload = answer { return true }
             return false
         }
         #expect(try isLong(target))

@@ -42,7 +42,7 @@ import Testing
 
     @Test func `all others are the members`() throws {
         let plan = try write("/messages/*?delivery=logged&ttl=1h", body: "hi")
-        guard let letter = (plan.operation(at: .zero).action as? SendLoggedMessage)?.letter else {
+        guard let letter = (plan.operation(at: .zero).action as? SendLoggedMessage)?.message else {
             throw Unexpected(.write(plan))
         }
         let others = settings.memberNames.filter { $0 != settings.nodeName }
@@ -60,10 +60,10 @@ import Testing
         let plan = try write("/messages/n1?delivery=logged&wait=ack&timeout=3s", body: "hi")
         #expect(plan.message?.wait == .seconds(3))
         let id = RequestID(high: 1, low: 2)
-        let outcome = Outcome.coordinated(.participant(.sent([.kept(7)])))
+        let outcome = Outcome.coordinated(.participant(.sent([.stored(7)])))
         let found = api.record(of: plan, id: id, outcome: outcome, at: WallTime(milliseconds: 5))
         var (record, deliveries) = try #require(found)
-        #expect(deliveries == [.kept(7)] && !record.isFinal)
+        #expect(deliveries == [.stored(7)] && !record.isFinal)
         let message = try #require(plan.message)
         let context = Fixture().context
         #expect(api.render(awaited: message, record: record, of: id, context: context).status == 202)

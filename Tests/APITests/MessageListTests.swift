@@ -9,9 +9,9 @@ import Testing
         api.plan(for: request(.post, target, ["Content-Type": "application/json"], body: body))
     }
 
-    private func refusal(_ body: String, _ target: String = "/messages") throws -> HTTP.Response {
+    private func rejection(_ body: String, _ target: String = "/messages") throws -> HTTP.Response {
         let plan = plan(body, target)
-        guard case .answer(let response) = plan else { throw Unexpected(plan) }
+        guard case .response(let response) = plan else { throw Unexpected(plan) }
         return response
     }
 
@@ -29,17 +29,17 @@ import Testing
         (#"[{"to":"a","body":"1"},{"to":"a"}]"#, 1), (#"[{"to":"a","body":"1","delivery":"logged"}]"#, 0),
         (#"[{"to":"a","body":"1"},{"to":"a","body":"1","delivery":"stubborn"}]"#, 1),
         (#"[{"to":"a","body":"1"},7]"#, 1), (#"[{"to":"a","bdy":"1"}]"#, 0),
-    ]) func `are refused whole, with the place of what is wrong`(body: String, place: Int) throws {
-        let response = try refusal(body)
+    ]) func `are refused whole, with the place of what is wrong`(body: String, place index: Int) throws {
+        let response = try rejection(body)
         #expect((400..<500).contains(response.status), "\(body)")
-        #expect(response.json["index"]?.integer == Int64(place), "\(body)")
+        #expect(response.json["index"]?.integer == Int64(index), "\(body)")
     }
 
     @Test func `have messages, and no more than a thousand`() throws {
-        #expect(try refusal("[]").code == "bad_request")
+        #expect(try rejection("[]").code == "bad_request")
         let many = "[" + Array(repeating: #"{"to":"a","body":""}"#, count: 1_001).joined(separator: ",") + "]"
-        #expect(try refusal(many).code == "bad_request")
-        #expect(try refusal(#"[{"to":"a","body":"1"}]"#, "/messages?wait=ack").code == "bad_request")
-        #expect(try refusal(#"[{"to":"a","body":"1"}"#).code == "bad_json")
+        #expect(try rejection(many).code == "bad_request")
+        #expect(try rejection(#"[{"to":"a","body":"1"}]"#, "/messages?wait=ack").code == "bad_request")
+        #expect(try rejection(#"[{"to":"a","body":"1"}"#).code == "bad_json")
     }
 }

@@ -16,9 +16,9 @@ import WatchProtocol
         status.leader = .init(name: "n2", url: "http://n2.example:7070")
         status.leaderSince = WallTime(milliseconds: 1000)
         status.voters = ["n1", "n2", "n3"]
-        status.members = ["n1", "n2", "n3"].enumerated().map { place, name in
+        status.members = ["n1", "n2", "n3"].enumerated().map { index, name in
             var member = NodeStatus.Member(
-                name: name, id: NodeID(UInt64(place) + 1), url: "http://\(name)", peerURL: "http://\(name)")
+                name: name, id: NodeID(UInt64(index) + 1), url: "http://\(name)", peerURL: "http://\(name)")
             member.matchIndex = LogIndex(9)
             member.lastContact = .microseconds(1500)
             return member
@@ -175,7 +175,7 @@ import WatchProtocol
         #expect(full.json["status"]?.string == "fail")
         #expect(full.json["checks"]?["disk"]?[0]?["status"]?.string == "pass")
         status = self.status()
-        status.isShortOfSpace = true
+        status.isLowOnDiskSpace = true
         #expect(try answer("/health", status).json["reason"]?.string == "ALARM NOSPACE")
     }
 
@@ -203,7 +203,7 @@ import WatchProtocol
             Issue.record("no look into an inbox")
             return
         }
-        #expect(query.participant == "n2" && query.max == 5 && query.channel == "x" && query.takes)
+        #expect(query.participant == "n2" && query.max == 5 && query.channel == "x" && query.consumes)
         #expect(query.wait == .seconds(3))
         status.acknowledgedCount = 3
         guard case .local(let plan) = plan(.post, "/inbox/n2/ack?upto=m1") else {
@@ -234,7 +234,7 @@ import WatchProtocol
         let outcomes: [(TransferOutcome, Int, String?)] = [
             (.transferred(from: "n1", to: "n3", term: Term(8)), 200, nil),
             (.unknownMember("n3"), 404, "member_not_found"),
-            (.refused("n3 is 5000 entries behind"), 409, "transfer_refused"),
+            (.rejected("n3 is 5000 entries behind"), 409, "transfer_refused"),
             (.timedOut, 504, "outcome_unknown"),
         ]
         for (outcome, status, code) in outcomes {
@@ -263,8 +263,8 @@ import WatchProtocol
         #expect((json.channel, json.from) == ("default", "n2"))
         #expect(try message("/messages", body: #"{"to":"*","body":"x"}"#).to == .all)
         #expect((raw.delivery, raw.ordering) == (.reliable, .none) && raw.ttl == .seconds(3_600))
-        let asked = try message("/messages/n3?delivery=stubborn&ttl=10s", body: "")
-        #expect(asked.delivery == .stubborn && asked.ttl == .seconds(10))
+        let request = try message("/messages/n3?delivery=stubborn&ttl=10s", body: "")
+        #expect(request.delivery == .stubborn && request.ttl == .seconds(10))
         let members = try message(
             "/messages?ordering=none&channel=q",
             body: #"{"to":"n1","body":"x","ordering":"fifo","delivery":"reliable","ttl_ms":50}"#)
@@ -310,8 +310,8 @@ import WatchProtocol
             throw Unexpected(plan)
         }
         let stream = try #require(query.stream)
-        #expect(stream.format == .lines && stream.most == 5 && stream.wait == .seconds(3))
-        #expect(query.channel == "c" && query.takes && query.wait == nil && local.view.participant == "n1")
+        #expect(stream.format == .lines && stream.maxItems == 5 && stream.wait == .seconds(3))
+        #expect(query.channel == "c" && query.consumes && query.wait == nil && local.view.participant == "n1")
         var item = NodeStatus.InboxItem(
             id: "i", from: "a", channel: "c", body: Array("hi".utf8), time: WallTime(milliseconds: 0))
         item.attempt = 2
@@ -325,22 +325,23 @@ import WatchProtocol
     }
 
     @Test func `may have a key, by which they are recognised`() throws {
-        func once(_ target: String, _ fields: [String: String] = [:], _ body: String = "x") throws -> OnceKey?
+        func idempotencyKey(_ target: String, _ fields: [String: String] = [:], _ body: String = "x") throws
+            -> IdempotencyKey?
         {
             let plan = plan(.post, target, fields, body: body)
             guard case .message(let message) = plan else { throw Unexpected(plan) }
-            return message.once
+            return message.idempotencyKey
         }
-        let key = try #require(try once("/messages/n1?key=k"))
+        let key = try #require(try idempotencyKey("/messages/n1?key=k"))
         #expect(key.key == "k")
-        #expect(try once("/messages/n1", ["Idempotency-Key": "k"]) == key)
-        #expect(try once("/messages/n1?key=k&timeout=1s", ["Idempotency-Key": "k"]) == key)
-        #expect(try once("/messages", [:], #"{"to":"n1","body":"x","key":"k"}"#) == key)
-        #expect(try once("/messages/n1") == nil)
+        #expect(try idempotencyKey("/messages/n1", ["Idempotency-Key": "k"]) == key)
+        #expect(try idempotencyKey("/messages/n1?key=k&timeout=1s", ["Idempotency-Key": "k"]) == key)
+        #expect(try idempotencyKey("/messages", [:], #"{"to":"n1","body":"x","key":"k"}"#) == key)
+        #expect(try idempotencyKey("/messages/n1") == nil)
         for other in ["/messages/n2?key=k", "/messages/n1?key=k&channel=c", "/messages/n1?key=k&ttl=1s"] {
-            #expect(try once(other) != key, "\(other)")
+            #expect(try idempotencyKey(other) != key, "\(other)")
         }
-        #expect(try once("/messages/n1?key=k", [:], "y") != key)
+        #expect(try idempotencyKey("/messages/n1?key=k", [:], "y") != key)
         for (target, fields) in [
             ("/messages/n1?key=", [:]), ("/messages/n1?key=a%20b", [:]),
             ("/messages/n1?key=k", ["Idempotency-Key": "l"]),
@@ -352,10 +353,10 @@ import WatchProtocol
 
     @Test func `tell what became of them`() throws {
         let id = RequestID(high: 1, low: 2)
-        guard case .messageRecord(let asked, _) = plan(.get, "/messages/\(id)") else {
+        guard case .messageRecord(let request, _) = plan(.get, "/messages/\(id)") else {
             throw Unexpected(plan(.get, "/messages/\(id)"))
         }
-        #expect(asked == id)
+        #expect(request == id)
         #expect(immediate(.get, "/messages/n1")?.code == "message_not_found")
         var record = MessageRecord(
             id: id, delivery: .reliable, ordering: .fifo, channel: "c", from: "a",
@@ -375,7 +376,7 @@ import WatchProtocol
         #expect(answer.status == 202 && answer.json["lamport"]?.integer == 8)
         #expect(answer.fieldText("Location") == "/messages/\(id)")
         #expect(answer.fieldText("Idempotent-Replayed") == nil)
-        sending.isRepeat = true
+        sending.isReplay = true
         answer = api.render(message: sending, record: record, context: context)
         #expect(answer.fieldText("Idempotent-Replayed") == "true")
         record.recipients = [.init(name: "n1", node: NodeID(1), state: .refused)]
@@ -412,8 +413,8 @@ import WatchProtocol
     @Test func `say something to all nodes through the log`() throws {
         let plan = plan(.post, "/broadcast?abstraction=atomic&channel=c&from=me", body: "hello")
         guard case .write(let write) = plan else { throw Unexpected(plan) }
-        let said = Announcement(sender: "me", channel: "c", body: Array("hello".utf8))
-        guard case .operation(.coordinate(.announce(said))) = write.change else { throw Unexpected(plan) }
+        let value = Announcement(sender: "me", channel: "c", body: Array("hello".utf8))
+        guard case .operation(.coordinate(.announce(value))) = write.change else { throw Unexpected(plan) }
     }
 
     @Test(arguments: [

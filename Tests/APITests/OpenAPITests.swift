@@ -46,7 +46,7 @@ import Testing
             let (plan, route) = api.planAndRoute(
                 for: request(method, prefix + target, fields, body: example["body"]?.string))
             #expect(route?.entry.name == operation, "\(name) \(target)")
-            if case .answer(let response) = plan {
+            if case .response(let response) = plan {
                 #expect(response.status < 400, "\(name) \(target): \(response.text)")
             }
         }

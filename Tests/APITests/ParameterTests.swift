@@ -110,7 +110,7 @@ import Testing
                 == .stale(maxLag: nil, orLinearizable: false))
         #expect(
             try read("/kv?max_lag=2s&or=linearizable&min_revision=9").freshness
-                == Freshness(
+                == ReadConsistency(
                     level: .stale(maxLag: .seconds(2), orLinearizable: true), minRevision: Revision(9),
                     timeout: .seconds(5)))
         #expect(try local("/members").freshness.level == .stale(maxLag: nil, orLinearizable: false))

@@ -15,7 +15,7 @@ import Testing
     }
 
     private func code(_ method: HTTP.Method, _ target: String, body: String = "") -> String? {
-        guard case .answer(let response) = api.plan(for: request(method, target, body: body)) else {
+        guard case .response(let response) = api.plan(for: request(method, target, body: body)) else {
             return nil
         }
         return response.code
@@ -50,7 +50,7 @@ import Testing
 
     @Test func `show a state, which has to be JSON of up to 64 KiB`() throws {
         let plan = try local(.put, "/participants/a/state", body: #"{"x": [1]}"#)
-        #expect(plan.view == .showState("a", Array(#"{"x": [1]}"#.utf8)))
+        #expect(plan.view == .publishState("a", Array(#"{"x": [1]}"#.utf8)))
         #expect(code(.put, "/participants/a/state", body: #"{"x":"#) == "bad_json")
         #expect(code(.put, "/participants/a/state") == "bad_json")
         let long = "\"" + String(repeating: "x", count: 65_535) + "\""
@@ -62,9 +62,9 @@ import Testing
         let context = Fixture().context
         let shown = api.render(local: plan, status: status, context: context)
         #expect(shown.text.contains(#""state":{"x": [1]}"#) && shown.json["lamport"]?.integer == 7)
-        let question = try local(.get, "/participants/a/state")
+        let query = try local(.get, "/participants/a/state")
         status.participantState = nil
-        #expect(api.render(local: question, status: status, context: context).text.contains(#""state":null"#))
+        #expect(api.render(local: query, status: status, context: context).text.contains(#""state":null"#))
     }
 
     @Test func `tell what they showed at a time, or why that is not known`() throws {
@@ -75,11 +75,11 @@ import Testing
         #expect(whole.view == .participantState("a", at: HybridTime(WallTime(milliseconds: 1_000), .max)))
         #expect(code(.get, "/participants/a/state?at=yesterday") == "bad_request")
         var status = NodeStatus()
-        status.pastGap = .forgotten(since: time)
+        status.pastGap = .evicted(since: time)
         let forgotten = api.render(local: plan, status: status, context: Fixture().context)
         #expect(forgotten.status == 410 && forgotten.code == "state_forgotten")
         #expect(forgotten.json["since"]?.string == time.text)
-        status.pastGap = .ahead(.ahead(milliseconds: 20_000, most: .seconds(10)))
+        status.pastGap = .ahead(.ahead(milliseconds: 20_000, limit: .seconds(10)))
         let ahead = api.render(local: plan, status: status, context: Fixture().context)
         #expect(ahead.code == "clock_ahead" && ahead.json["parameter"]?.string == "at")
     }
@@ -89,11 +89,11 @@ import Testing
         let plan = try local(.get, target)
         var status = NodeStatus()
         let context = Fixture().context
-        status.whereabouts = .away(node: "n3", url: "http://n3:7")
+        status.participantLocation = .remote(node: "n3", url: "http://n3:7")
         let elsewhere = api.render(local: plan, status: status, context: context)
         #expect(elsewhere.status == 307 && elsewhere.fieldText("Location") == "http://n3:7\(target)")
         #expect(elsewhere.json["home"]?.string == "n3")
-        status.whereabouts = .unknown
+        status.participantLocation = .unknown
         let unknown = api.render(local: plan, status: status, context: context)
         #expect(unknown.code == "participant_not_found" && unknown.json["participant"]?.string == "a")
     }
@@ -102,7 +102,7 @@ import Testing
         let plan = try local(.get, "/state?node=n3")
         #expect(plan.view.participant == "n3")
         var status = NodeStatus()
-        status.whereabouts = .away(node: "n3", url: "http://n3:7")
+        status.participantLocation = .remote(node: "n3", url: "http://n3:7")
         let elsewhere = api.render(local: plan, status: status, context: Fixture().context)
         #expect(elsewhere.status == 307 && elsewhere.fieldText("Location") == "http://n3:7/state?node=n3")
         #expect(immediate(.get, "/state?node=n9")?.code == "member_not_found")

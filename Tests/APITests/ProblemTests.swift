@@ -74,7 +74,7 @@ import Testing
             api.problem(.notLeader, context: context).json["leader_url"]?.string == "http://n1.example:7070")
         let stale = api.problem(.tooStale, context: context).json
         #expect(stale["lag_ms"]?.integer == 2300)
-        #expect(api.problem(.noLeader, context: AnswerContext(revision: Revision(1))).json["leader"] == nil)
+        #expect(api.problem(.noLeader, context: ResponseContext(revision: Revision(1))).json["leader"] == nil)
     }
 
     @Test func `found early get what every answer has`() throws {

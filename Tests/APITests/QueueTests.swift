@@ -114,14 +114,14 @@ import Testing
     @Test func `tell the node how long a receiver waits, and for what`() throws {
         var fixture = Fixture()
         let plan = try write(.post, "/queues/mail/receive?wait=20s")
-        #expect(plan.repeats?.wait == .seconds(20) && plan.repeats?.row == RowKey(.queue, "mail"))
-        #expect(try write(.post, "/queues/mail/receive", ["Prefer": "wait=3"]).repeats?.wait == .seconds(3))
+        #expect(plan.retry?.wait == .seconds(20) && plan.retry?.row == RowKey(.queue, "mail"))
+        #expect(try write(.post, "/queues/mail/receive", ["Prefer": "wait=3"]).retry?.wait == .seconds(3))
         for target in ["/queues/mail/receive", "/queues/mail/receive?wait=0"] {
-            #expect(try write(.post, target).repeats == nil)
+            #expect(try write(.post, target).retry == nil)
         }
-        #expect(try write(.post, "/queues/mail", body: "a").repeats == nil)
+        #expect(try write(.post, "/queues/mail", body: "a").retry == nil)
         for target in ["/queues/mail/receive?wait=1s", "/queues/mail"] {
-            #expect(try write(.post, target, ["Idempotency-Key": "k"], body: "").once != nil)
+            #expect(try write(.post, target, ["Idempotency-Key": "k"], body: "").idempotencyKey != nil)
         }
         fixture.apply(.act(PutQueue { $0.queue = "mail" }))
         #expect(fixture.apply(plan.operation(at: .zero)).isEmptyReceive)

@@ -22,7 +22,8 @@ import Testing
         context.requestID = nil
         context.consistency = .linearizable
         guard
-            case .answer(let response) = api.render(read: plan, keyspace: fixture.keyspace, context: context)
+            case .response(let response) = api.render(
+                read: plan, keyspace: fixture.keyspace, context: context)
         else {
             Issue.record("no answer")
             return
@@ -41,7 +42,7 @@ import Testing
         #expect(response.fieldText("Parley-Lag-Ms") == nil)
         context.consistency = .stale
         context.lagMilliseconds = 12
-        guard case .answer(let stale) = api.render(read: plan, keyspace: fixture.keyspace, context: context)
+        guard case .response(let stale) = api.render(read: plan, keyspace: fixture.keyspace, context: context)
         else {
             Issue.record("the stale read has no immediate response")
             return

@@ -18,8 +18,8 @@ import Testing
             (.post, "/txn", #"{"then":[{"put":{"key":"t","value":"1"}},{"get":{"key":"t"}}]}"#),
             (.post, "/txn", #"{"if":[{"key":"t","value":"2"}],"then":[{"delete":{"key":"t"}}]}"#),
         ]
-        for (place, (method, target, body)) in cases.enumerated() {
-            let fields = ["Idempotency-Key": "key-\(place)"]
+        for (index, (method, target, body)) in cases.enumerated() {
+            let fields = ["Idempotency-Key": "key-\(index)"]
             let first = try fixture.answer(method, target, fields, body: body)
             let revision = fixture.keyspace.revision
             let again = try fixture.answer(method, target, fields, body: body)
@@ -55,7 +55,7 @@ import Testing
 
     @Test func `are the same whatever time the client gives them`() throws {
         let plans = try ["", "?timeout=1s", "?timeout=2500ms", "?prev&timeout=1s", "?timeout=1s&prev"].map {
-            try write(.put, "/kv/a\($0)", ["Idempotency-Key": "k"], body: "1").once?.fingerprint
+            try write(.put, "/kv/a\($0)", ["Idempotency-Key": "k"], body: "1").idempotencyKey?.fingerprint
         }
         #expect(plans[0] == plans[1] && plans[1] == plans[2])
         #expect(plans[3] == plans[4] && plans[0] != plans[3])
@@ -69,9 +69,9 @@ import Testing
             write(.put, "/kv/b", ["Idempotency-Key": "k"], body: "1"),
             write(.delete, "/kv/a", ["Idempotency-Key": "k"]),
         ]
-        #expect(Set(plans.map { $0.once?.fingerprint }).count == plans.count)
+        #expect(Set(plans.map { $0.idempotencyKey?.fingerprint }).count == plans.count)
         let same = try write(.put, "/kv/a", ["Idempotency-Key": "k"], body: "1")
-        #expect(same.once == plans[0].once)
+        #expect(same.idempotencyKey == plans[0].idempotencyKey)
     }
 
     @Test func `are told by id and by key`() throws {
@@ -104,7 +104,7 @@ import Testing
     }
 
     @Test func `have ids that are read as they are written`() {
-        var random = SeededGenerator(seed: 7)
+        var random = SeededRandom(seed: 7)
         for _ in 0..<200 {
             let id = RequestID(high: random.next(), low: random.next())
             #expect(RequestID("\(id)") == id)

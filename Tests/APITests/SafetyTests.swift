@@ -7,15 +7,15 @@ import Primitives
 import Testing
 
 @Suite struct `Origins and hosts` {
-    private func api(cors: [String] = [], hosts: [String] = []) -> NativeAPI {
+    private func api(cors: [String] = [], hosts: [String] = []) -> HTTPAPI {
         var settings = settings
         settings.corsOrigins = cors
         settings.allowedHosts = hosts
-        return NativeAPI(settings: settings)
+        return HTTPAPI(settings: settings)
     }
 
     private func answer(_ plan: Plan) -> HTTP.Response? {
-        if case .answer(let response) = plan { response } else { nil }
+        if case .response(let response) = plan { response } else { nil }
     }
 
     @Test(arguments: [
@@ -48,7 +48,7 @@ import Testing
         fixture.put("a", "1")
         for (origin, isListed) in [("http://ops.example", true), ("http://evil.example", false)] {
             guard case .read(let plan) = api.plan(for: request(.get, "/kv/a", ["Origin": origin])),
-                case .answer(let response) = api.render(
+                case .response(let response) = api.render(
                     read: plan, keyspace: fixture.keyspace, context: fixture.context)
             else { continue }
             #expect(response.fieldText("Access-Control-Allow-Origin") == (isListed ? origin : nil))
@@ -111,6 +111,6 @@ import Testing
     }
 }
 
-extension NativeAPI.Settings {
-    fileprivate var api: NativeAPI { NativeAPI(settings: self) }
+extension HTTPAPI.Settings {
+    fileprivate var api: HTTPAPI { HTTPAPI(settings: self) }
 }

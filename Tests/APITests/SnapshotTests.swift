@@ -23,7 +23,8 @@ import Testing
             """
         let plan = try view("/participants/a/step", body: body)
         guard case .step(let step) = plan.view else { throw Unexpected(.local(plan)) }
-        #expect(step.participant == "a" && step.takes == [id] && step.state == Array(#"{"x": [1]}"#.utf8))
+        #expect(
+            step.participant == "a" && step.consumedIDs == [id] && step.state == Array(#"{"x": [1]}"#.utf8))
         #expect(step.messages.map(\.names) == [["b"], ["n1"]])
         #expect(step.messages.map(\.body) == [Array("10".utf8), [0xff]])
         #expect(step.messages.map(\.channel) == ["default", "c"])
@@ -31,7 +32,7 @@ import Testing
         #expect(step.messages.allSatisfy { $0.from == "a" && $0.delivery == .reliable && $0.wait == nil })
         #expect(plan.view.names == ["a", "b", "n1"] && plan.view.participant == "a")
         var outcome = StepOutcome()
-        (outcome.sent, outcome.takenCount, outcome.stamp) = ([id, id], 1, Stamp(lamport: 7))
+        (outcome.sent, outcome.consumedCount, outcome.stamp) = ([id, id], 1, Stamp(lamport: 7))
         var status = NodeStatus()
         status.step = .success(outcome)
         let answer = api.render(local: plan, status: status, context: Fixture().context).json
@@ -40,8 +41,8 @@ import Testing
             answer["sent"]?[1]?["to"]?.string == "n1" && answer["sent"]?[1]?["id"]?.string == id.description)
         for (obstacle, code) in [
             (.noMessage(id), "message_not_found"), (.logged(id), "bad_request"), (.full("b"), "queue_full"),
-            (.noRecipient("b"), "participant_not_found"), (.noRoom, "quota_exceeded"),
-        ] as [(StepObstacle, String)] {
+            (.noRecipient("b"), "participant_not_found"), (.memoryLimitReached, "quota_exceeded"),
+        ] as [(StepError, String)] {
             status.step = .failure(obstacle)
             #expect(api.render(local: plan, status: status, context: Fixture().context).code == code)
         }
@@ -68,7 +69,7 @@ import Testing
     @Test func `a snapshot shows states, channels, and who is not in it`() throws {
         let plan = try view("/state/snapshot?timeout=2s")
         #expect(plan.view == .snapshot && plan.freshness.timeout == .seconds(2))
-        var snapshot = GlobalSnapshot(id: CutID(origin: NodeID(1), number: 255))
+        var snapshot = GlobalSnapshot(id: GlobalSnapshotID(origin: NodeID(1), number: 255))
         var stamp = Stamp(lamport: 4)
         stamp.vector = VectorTime(["n2": 3, "n1": 2])
         snapshot.processes = [
@@ -98,7 +99,7 @@ import Testing
 
                 """)
         status.snapshot?.missing = [.init(name: "c", home: "n3", reason: .silent)]
-        status.snapshot?.open = [("n1", "n2")]
+        status.snapshot?.openChannels = [("n1", "n2")]
         let part = api.render(local: plan, status: status, context: Fixture().context).json
         #expect(part["complete"]?.bool == false && part["missing"]?[0]?["reason"]?.string == "no_answer")
         #expect(part["open"]?[0]?.string == "n1->n2")

@@ -11,13 +11,13 @@ import Store
 import Testing
 
 let settings = {
-    var settings = NativeAPI.Settings(
+    var settings = HTTPAPI.Settings(
         nodeName: "n2", advertisedURL: "http://n2.example:7070", clusterName: "test", version: "0.1.0")
     settings.memberNames = ["n1", "n2", "n3"]
-    settings.algorithms = [.membership, .clock, .lease, .seat(.lock)]
+    settings.algorithms = [.membership, .clock, .lease, .lock(.lock)]
     return settings
 }()
-let api = NativeAPI(settings: settings)
+let api = HTTPAPI(settings: settings)
 
 /// A request as curl would send it.
 func request(
@@ -40,7 +40,7 @@ func plan(
 func immediate(
     _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
 ) -> HTTP.Response? {
-    guard case .answer(let response) = plan(method, target, fields, body: body) else { return nil }
+    guard case .response(let response) = plan(method, target, fields, body: body) else { return nil }
     return response
 }
 
@@ -72,7 +72,7 @@ func local(_ target: String, _ fields: [String: String] = [:], method: HTTP.Meth
 struct Unexpected: Error, CustomStringConvertible {
     let description: String
     init(_ plan: Plan) {
-        if case .answer(let response) = plan {
+        if case .response(let response) = plan {
             description = "answered \(response.status): \(response.text)"
         } else {
             description = "\(plan)"
@@ -96,12 +96,12 @@ struct Fixture {
     private var index: UInt64 = 0
 
     @discardableResult mutating func apply(
-        _ operation: Store.Operation, once: OnceKey? = nil
+        _ operation: Store.Operation, idempotencyKey: IdempotencyKey? = nil
     ) -> Outcome {
         index += 1
         let command = Command(
             requestID: RequestID(high: 1, low: index), time: WallTime(milliseconds: Int64(index)),
-            operation: operation, once: once)
+            operation: operation, idempotencyKey: idempotencyKey)
         return keyspace.apply(command, index: LogIndex(index), term: Term(1))
     }
 
@@ -118,7 +118,7 @@ struct Fixture {
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) throws -> HTTP.Response {
         let plan = try write(method, target, fields, body: body)
-        let outcome = apply(plan.operation(at: keyspace.revision), once: plan.once)
+        let outcome = apply(plan.operation(at: keyspace.revision), idempotencyKey: plan.idempotencyKey)
         return api.render(write: plan, outcome: outcome, context: context)
     }
 
@@ -129,33 +129,33 @@ struct Fixture {
         let plan = try read(target, fields)
         var context = context
         var answer = api.render(read: plan, keyspace: keyspace, context: context, isFinal: isFinal)
-        if case .long = answer {
-            context.mayTakeLong = true
+        if case .offload = answer {
+            context.isOffloaded = true
             answer = api.render(read: plan, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         switch answer {
-        case .answer(let response): return response
-        case .wait, .long: return nil
+        case .response(let response): return response
+        case .wait, .offload: return nil
         case .stream(var response, var lines):
             while let part = lines.next(atLeast: 64) { response.body += part }
             return response
-        case .watch(let head, _), .seatWatch(let head, _): return head
+        case .watch(let head, _), .lockWatch(let head, _): return head
         }
     }
 
     /// Renders a HEAD request for a stream; nil if it wrongly starts the stream.
     func head(_ target: String) throws -> HTTP.Response? {
         let plan = try read(target, ["Accept": "text/event-stream"], method: .head)
-        guard case .answer(let head) = api.render(read: plan, keyspace: keyspace, context: context) else {
+        guard case .response(let head) = api.render(read: plan, keyspace: keyspace, context: context) else {
             return nil
         }
         return head
     }
 
-    var context: AnswerContext {
-        var context = AnswerContext(
+    var context: ResponseContext {
+        var context = ResponseContext(
             revision: keyspace.revision, term: Term(7),
-            leader: AnswerContext.Leader(name: "n1", url: "http://n1.example:7070"))
+            leader: ResponseContext.Leader(name: "n1", url: "http://n1.example:7070"))
         context.requestID = RequestID(high: 1, low: 2)
         return context
     }

@@ -46,8 +46,8 @@ import Testing
         let claimed = try fixture.answer(.post, "/tasks/claim?worker=w&max=2")
         let items = try #require(claimed.json["items"]?.elements)
         #expect(items.map { $0["kind"]?.string } == ["a", "b"])
-        func target(_ place: Int, _ verb: String) throws -> String {
-            let (id, token) = (items[place]["id"]?.string, items[place]["token"]?.integer)
+        func target(_ index: Int, _ verb: String) throws -> String {
+            let (id, token) = (items[index]["id"]?.string, items[index]["token"]?.integer)
             return "/tasks/\(try #require(id))/\(verb)?token=\(try #require(token))"
         }
         let failed = try fixture.answer(.post, try target(0, "fail"), body: "no disk")
@@ -116,7 +116,7 @@ import Testing
         ] {
             #expect(immediate(.post, target)?.status == 400, "\(target)")
         }
-        let long = String(repeating: "x", count: Store.Limits.taskNoteBytes + 1)
+        let long = String(repeating: "x", count: Store.Limits.taskReportBytes + 1)
         #expect(immediate(.post, "/tasks/t-7/progress?token=1", body: long)?.status == 413)
         #expect(immediate(.get, "/tasks?state=lost")?.status == 400)
         #expect(immediate(.put, "/workers/w?capacity=0")?.status == 400)
@@ -125,12 +125,12 @@ import Testing
     @Test func `tell the node for what a claim waits`() throws {
         var fixture = Fixture()
         let any = try write(.post, "/tasks/claim?worker=w&wait=20s")
-        #expect(any.repeats?.row == RowKey(.taskLane) && any.repeats?.wait == .seconds(20))
+        #expect(any.retry?.row == RowKey(.taskLane) && any.retry?.wait == .seconds(20))
         let one = try write(.post, "/tasks/claim?worker=w&wait=20s&kinds=a")
-        #expect(one.repeats?.row == RowKey(.taskLane, "a"))
-        #expect(try write(.post, "/tasks/claim?worker=w").repeats == nil)
+        #expect(one.retry?.row == RowKey(.taskLane, "a"))
+        #expect(try write(.post, "/tasks/claim?worker=w").retry == nil)
         #expect(fixture.apply(one.operation(at: .zero)).isEmptyReceive)
         _ = try add(&fixture, #"{"kind":"b"}"#)
-        #expect(any.mayFind(in: fixture.keyspace) && !one.mayFind(in: fixture.keyspace))
+        #expect(any.retryMaySucceed(in: fixture.keyspace) && !one.retryMaySucceed(in: fixture.keyspace))
     }
 }

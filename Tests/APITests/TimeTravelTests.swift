@@ -128,8 +128,8 @@ import Testing
 
     @Test func `a difference tells old and new, by revisions or instants`() throws {
         let fixture = fixture
-        for span in ["from=3&to=6", "from=\(instant(2))&to=\(instant(5))", "from=3"] {
-            let response = try #require(try fixture.get("/diff?prefix=a/&\(span)"))
+        for duration in ["from=3&to=6", "from=\(instant(2))&to=\(instant(5))", "from=3"] {
+            let response = try #require(try fixture.get("/diff?prefix=a/&\(duration)"))
             let items = try #require(response.json["items"]?.elements)
             #expect(items.map { $0["key"]?.string } == ["a/x", "a/y", "a/z"])
             #expect(items.map { $0["type"]?.string } == ["changed", "deleted", "added"])

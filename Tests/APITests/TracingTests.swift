@@ -64,7 +64,7 @@ import Testing
         settings.corsOrigins = ["http://ops.example"]
         let fields = ["Origin": "http://ops.example", "Access-Control-Request-Method": "PUT"]
         guard
-            case .answer(let response) = NativeAPI(settings: settings).plan(
+            case .response(let response) = HTTPAPI(settings: settings).plan(
                 for: request(.options, "/kv/a", fields))
         else { throw Unexpected(plan(.options, "/kv/a", fields)) }
         #expect(

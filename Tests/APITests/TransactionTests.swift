@@ -58,7 +58,7 @@ import Testing
     /// Returns the response to a transaction that is not committed.
     private func evaluate(_ target: String, _ body: String, _ fixture: Fixture) throws -> HTTP.Response {
         guard case .read(let plan) = plan(.post, target, body: body),
-            case .answer(let response) = api.render(
+            case .response(let response) = api.render(
                 read: plan, keyspace: fixture.keyspace, context: fixture.context)
         else { throw Unexpected(plan(.post, target, body: body)) }
         return response

@@ -11,23 +11,24 @@ import WatchProtocol
 @Suite struct `Transitions and specifications` {
     private func ask(_ target: String, _ fields: [String: String] = [:]) throws -> TransitionPlan {
         let plan = plan(.get, target, fields)
-        guard case .transitions(let asked) = plan else { throw Unexpected(plan) }
-        return asked
+        guard case .transitions(let request) = plan else { throw Unexpected(plan) }
+        return request
     }
 
     @Test func `are followed as lines, or as server-sent events`() throws {
         let all = try ask("/transitions")
-        #expect(all.query == TransitionQuery() && all.format == .lines && all.most == nil && all.wait == nil)
+        #expect(
+            all.query == TransitionQuery() && all.format == .lines && all.maximum == nil && all.wait == nil)
         let some = try ask("/transitions?algorithm=lock&subject=cron&after=18f2a-7&max=5&wait=0s")
         #expect(some.query.algorithms == ["lock"] && some.query.subject == "cron")
         #expect(some.query.after == TransitionID(process: 0x18f2a, number: 7))
-        #expect(some.most == 5 && some.wait == .zero)
+        #expect(some.maximum == 5 && some.wait == .zero)
         #expect(try ask("/transitions?algorithm=lock,lease").query.algorithms == ["lease", "lock"])
         let resumed = try ask("/transitions", ["Accept": "text/event-stream", "Last-Event-ID": "18f2a-7"])
         #expect(resumed.format == .events && resumed.query.after == some.query.after)
         #expect(try ask("/state?watch&node=n2&max=1").query == TransitionQuery())
         let tasks = try ask("/tasks/watch?subject=t-7&max=1")
-        #expect(tasks.query == TransitionQuery(algorithms: ["task"], subject: "t-7") && tasks.most == 1)
+        #expect(tasks.query == TransitionQuery(algorithms: ["task"], subject: "t-7") && tasks.maximum == 1)
     }
 
     @Test(arguments: [

@@ -21,7 +21,8 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 @Suite struct `A watch's request` {
     @Test func `says what is to be told`() throws {
         let one = try watch(.get, "/watch?key=a%2Fb&prev&only=delete&keys")
-        #expect(one.filter.format == .lines && one.start == .now && one.most == nil && one.wait == nil)
+        #expect(
+            one.filter.format == .lines && one.start == .now && one.maxRevisions == nil && one.wait == nil)
         #expect(one.filter.parts.count == 1 && one.filter.parts[0].range == .only(bytes("a/b")))
         #expect(one.filter.parts[0].only == .delete)
         #expect(one.filter.parts[0].isKeysOnly && one.filter.parts[0].withPrevious)
@@ -37,7 +38,9 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(try watch(.get, "/watch?from=7").start == .from(Revision(7)))
         #expect(try watch(.get, "/watch?snapshot").start == .snapshot)
         let bounded = try watch(.get, "/watch?max=3&wait=30s&bookmarks=2s")
-        #expect(bounded.most == 3 && bounded.wait == .seconds(30) && bounded.bookmarks == .seconds(2))
+        #expect(
+            bounded.maxRevisions == 3 && bounded.wait == .seconds(30)
+                && bounded.bookmarkInterval == .seconds(2))
         #expect(try watch(.get, "/watch", ["Prefer": "wait=5"]).wait == .seconds(5))
     }
 

@@ -29,7 +29,7 @@ import Testing
     @Test(arguments: ["a", "a b", "ä", "a\"b", "a\\b", "<script>", "a\u{7f}b", "a\tb", "日本/ключ"])
     func `have the same body by the short way and by the long one`(_ key: String) throws {
         var encoded: [UInt8] = []
-        Percent.encode(key.utf8, into: &encoded)
+        PercentEncoding.encode(key.utf8, into: &encoded)
         let target = "/kv/" + String(decoding: encoded, as: UTF8.self)
         var one = Fixture()
         var other = Fixture()
@@ -62,14 +62,14 @@ import Testing
     }
 
     @Test(arguments: [
-        ("If-Match", "\"42\"", Guard.revision(Revision(42))),
+        ("If-Match", "\"42\"", Precondition.revision(Revision(42))),
         ("If-Match", "\"18446744073709551615\"", .revision(Revision(.max))),
         ("If-Match", "*", .exists), ("If-None-Match", "*", .absent),
         ("If-Match", "W/\"42\"", .revision(Revision(.max))),
         ("If-Match", "\"042\"", .revision(Revision(.max))),
         ("If-Match", "\"abc\"", .revision(Revision(.max))), ("If-Match", "\"\"", .revision(Revision(.max))),
     ])
-    func `become conditional by a header`(_ name: String, _ value: String, _ guarded: Guard) throws {
+    func `become conditional by a header`(_ name: String, _ value: String, _ guarded: Precondition) throws {
         let put = try write(.put, "/kv/a", [name: value], body: "x")
         #expect(
             put.operation(at: Revision(1))
@@ -148,8 +148,8 @@ import Testing
         #expect(refused.json["errors"]?[0]?["field"]?.string == "value")
         fixture.put("hits", "9223372036854775807")
         #expect(try fixture.answer(.post, "/kv/hits?op=incr").code == "invalid")
-        let least = try write(.post, "/kv/a?op=incr&by=-9223372036854775808")
-        #expect(least.operation(at: .zero) == .increment(key: [97], by: .min))
+        let minimum = try write(.post, "/kv/a?op=incr&by=-9223372036854775808")
+        #expect(minimum.operation(at: .zero) == .increment(key: [97], by: .min))
         for bad in [
             "op=decr", "by=1", "op=incr&by=1.5", "op=incr&by=9223372036854775808", "op=incr&by=--1", "op",
         ] {
@@ -217,7 +217,7 @@ import Testing
         #expect(response.status == 307)
         #expect(response.fieldText("Location") == "http://n1.example:7070/kv/a%2Fb?redirect=1&prev")
         let nowhere = api.redirect(
-            target: plan.target, traits: plan.traits, context: AnswerContext(revision: Revision(1)))
+            target: plan.target, traits: plan.traits, context: ResponseContext(revision: Revision(1)))
         #expect(nowhere.code == "no_leader")
         #expect(nowhere.fieldText("Retry-After") == "1")
     }

@@ -14,18 +14,18 @@ import Testing
     @Test func `a round trip bounds the difference`() throws {
         var offsets = PeerOffsets()
         // The peer is 5 ms ahead, and responds 100 µs after the request was sent.
-        offsets.note(
-            ClockExchange(asked: at(1_000), answered: at(1_400), peerClock: origin + 1_100 + 5_000),
+        offsets.record(
+            ClockExchange(sentAt: at(1_000), receivedAt: at(1_400), peerClock: origin + 1_100 + 5_000),
             with: NodeID(2))
         let found = try #require(offsets.offset(of: NodeID(2), at: at(1_400), wall: wall(at(1_400))))
-        #expect(found == OffsetInterval(least: 4_699, most: 5_101))
+        #expect(found == OffsetInterval(lowerBound: 4_699, upperBound: 5_101))
         #expect(found.estimate == 4_900 && found.error == 201)
         #expect(offsets.offset(of: NodeID(3), at: at(1_400), wall: wall(at(1_400))) == nil)
     }
 
     @Test func `what is old tells less, and at last nothing`() throws {
         var offsets = PeerOffsets()
-        offsets.note(ClockExchange(asked: at(0), answered: at(200), peerClock: origin), with: NodeID(2))
+        offsets.record(ClockExchange(sentAt: at(0), receivedAt: at(200), peerClock: origin), with: NodeID(2))
         func error(_ seconds: Int) -> Int64? {
             let now = at(200) + .seconds(seconds)
             return offsets.offset(of: NodeID(2), at: now, wall: wall(now))?.error
@@ -39,10 +39,11 @@ import Testing
 
     @Test func `a step of either clock is seen at once`() throws {
         var offsets = PeerOffsets()
-        for place in 0..<5 {
-            let asked = place * 1_000
-            offsets.note(
-                ClockExchange(asked: at(asked), answered: at(asked + 100), peerClock: origin + Int64(asked)),
+        for index in 0..<5 {
+            let asked = index * 1_000
+            offsets.record(
+                ClockExchange(
+                    sentAt: at(asked), receivedAt: at(asked + 100), peerClock: origin + Int64(asked)),
                 with: NodeID(2))
         }
         let now = at(5_000)
@@ -50,8 +51,8 @@ import Testing
         let stepped = try #require(offsets.offset(of: NodeID(2), at: now, wall: wall(now) + 1_000_000))
         #expect(abs(stepped.estimate + 1_000_000) <= 100)
         // The peer's clock steps back an hour, which invalidates the earlier exchanges.
-        offsets.note(
-            ClockExchange(asked: now, answered: at(5_100), peerClock: wall(now) - 3_600_000_000),
+        offsets.record(
+            ClockExchange(sentAt: now, receivedAt: at(5_100), peerClock: wall(now) - 3_600_000_000),
             with: NodeID(2))
         let found = try #require(offsets.offset(of: NodeID(2), at: at(5_100), wall: wall(at(5_100))))
         #expect(abs(found.estimate + 3_600_000_000) <= 101)
@@ -59,14 +60,15 @@ import Testing
 
     @Test func `an exchange that took too long, or went backwards, tells nothing`() {
         var offsets = PeerOffsets()
-        offsets.note(ClockExchange(asked: at(0), answered: at(6_000_000), peerClock: origin), with: NodeID(2))
-        offsets.note(ClockExchange(asked: at(10), answered: at(0), peerClock: origin), with: NodeID(2))
+        offsets.record(
+            ClockExchange(sentAt: at(0), receivedAt: at(6_000_000), peerClock: origin), with: NodeID(2))
+        offsets.record(ClockExchange(sentAt: at(10), receivedAt: at(0), peerClock: origin), with: NodeID(2))
         #expect(offsets.latest(of: NodeID(2), at: at(6_000_000)) == nil)
     }
 
     @Test func `the truth is always within the bounds`() throws {
         for seed in 1...200 as ClosedRange<UInt64> {
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             // A peer with an offset of up to a second that drifts by up to 150 parts per million.
             let offset = Int64(random.next(below: 2_000_000)) - 1_000_000
             let drift = Int64(random.next(below: 300)) - 150
@@ -79,13 +81,13 @@ import Testing
                 let asked = now
                 let read = asked + .microseconds(Int(random.next(below: 20_000)))
                 let answered = read + .microseconds(Int(random.next(below: 20_000)))
-                offsets.note(
-                    ClockExchange(asked: asked, answered: answered, peerClock: peerClock(read)),
+                offsets.record(
+                    ClockExchange(sentAt: asked, receivedAt: answered, peerClock: peerClock(read)),
                     with: NodeID(2))
                 now = answered + .milliseconds(Int(random.next(below: 5_000)))
                 let found = try #require(offsets.offset(of: NodeID(2), at: now, wall: wall(now)))
                 let truth = peerClock(now) - wall(now)
-                #expect(found.least <= truth + 1 && truth - 1 <= found.most, "seed \(seed)")
+                #expect(found.lowerBound <= truth + 1 && truth - 1 <= found.upperBound, "seed \(seed)")
             }
         }
     }
@@ -93,21 +95,21 @@ import Testing
 
 @Suite struct ClockAgreementTests {
     private func around(_ middle: Int64, _ error: Int64 = 100) -> OffsetInterval {
-        OffsetInterval(least: middle - error, most: middle + error)
+        OffsetInterval(lowerBound: middle - error, upperBound: middle + error)
     }
 
     @Test func `Marzullo's own example`() {
         // 10 ± 2, 12 ± 1 and 11 ± 1 agree on 11 to 12; of 10 ± 2, 12 ± 1 and 14.5 ± 0.5 two agree.
-        let (one, three) = ClockAgreement.smallest([
-            OffsetInterval(least: 8, most: 12), OffsetInterval(least: 11, most: 13),
-            OffsetInterval(least: 10, most: 12),
+        let (one, three) = ClockAgreement.bestIntersection([
+            OffsetInterval(lowerBound: 8, upperBound: 12), OffsetInterval(lowerBound: 11, upperBound: 13),
+            OffsetInterval(lowerBound: 10, upperBound: 12),
         ])
-        #expect(one == OffsetInterval(least: 11, most: 12) && three == 3)
-        let (two, pair) = ClockAgreement.smallest([
-            OffsetInterval(least: 80, most: 120), OffsetInterval(least: 110, most: 130),
-            OffsetInterval(least: 140, most: 150),
+        #expect(one == OffsetInterval(lowerBound: 11, upperBound: 12) && three == 3)
+        let (two, pair) = ClockAgreement.bestIntersection([
+            OffsetInterval(lowerBound: 80, upperBound: 120), OffsetInterval(lowerBound: 110, upperBound: 130),
+            OffsetInterval(lowerBound: 140, upperBound: 150),
         ])
-        #expect(two == OffsetInterval(least: 110, most: 120) && pair == 2)
+        #expect(two == OffsetInterval(lowerBound: 110, upperBound: 120) && pair == 2)
     }
 
     @Test func `clocks that are alike agree as they are`() throws {
@@ -118,7 +120,7 @@ import Testing
     @Test func `one that lies is left out`() throws {
         let found = try #require(ClockAgreement(of: [around(9_000_000), around(-30)], clocks: 3))
         #expect(found.agreeing == 2)
-        #expect(found.interval.least <= 0 && found.interval.most >= 0)
+        #expect(found.interval.lowerBound <= 0 && found.interval.upperBound >= 0)
     }
 
     @Test func `if this machine's is the wrong one, the others say where time is`() throws {
@@ -150,19 +152,19 @@ import Testing
         var two = ClockProbes(peers: [NodeID(1)], seed: 2, at: .zero)
         var now = Instant.zero
         for _ in 0..<2 {
-            for (asker, asked) in [(1, 2), (2, 1)] {
-                let question = asker == 1 ? one.wake(at: now) : two.wake(at: now)
-                let payload = try #require(question).payload[...]
+            for (requester, asked) in [(1, 2), (2, 1)] {
+                let request = requester == 1 ? one.wake(at: now) : two.wake(at: now)
+                let payload = try #require(request).payload[...]
                 now = now + .microseconds(50)
                 let shown = clock + now.nanoseconds / 1_000
-                let answer =
+                let response =
                     asked == 2
                     ? two.receive(payload, from: NodeID(1), at: now, clock: shown + ahead)
                     : one.receive(payload, from: NodeID(2), at: now, clock: shown)
-                let reply = try #require(answer)
+                let reply = try #require(response)
                 now = now + .microseconds(50)
                 let nothing =
-                    asker == 1
+                    requester == 1
                     ? one.receive(reply[...], from: NodeID(2), at: now, clock: shown + 50)
                     : two.receive(reply[...], from: NodeID(1), at: now, clock: shown + 50 + ahead)
                 #expect(nothing == nil)
@@ -189,7 +191,7 @@ import Testing
         var now = Instant.zero
         // The shorter startup interval applies until the peers respond.
         while now < .zero + .seconds(15) {
-            if let question = probes.wake(at: now) { asked.append(question.peer) }
+            if let request = probes.wake(at: now) { asked.append(request.peer) }
             now = probes.deadline
         }
         #expect(asked == (2...121).map { NodeID($0) })
@@ -202,34 +204,34 @@ import Testing
         var one = ClockProbes(peers: [NodeID(2), NodeID(3)], seed: 1, at: .zero)
         var two = ClockProbes(peers: [NodeID(1)], seed: 2, at: .zero)
         let asked = one.wake(at: .zero)
-        let question = try #require(asked)
-        let answered = two.receive(question.payload[...], from: NodeID(1), at: .zero, clock: clock)
-        let answer = try #require(answered)
-        _ = one.receive(answer[...], from: NodeID(3), at: .zero, clock: clock)
-        #expect(one.refused == 1 && one.answered == 0)
-        _ = one.receive(answer[...], from: NodeID(2), at: .zero, clock: clock)
-        #expect(one.answered == 1)
-        _ = one.receive(answer[...], from: NodeID(2), at: .zero, clock: clock)
-        #expect(one.refused == 2 && one.answered == 1)
+        let request = try #require(asked)
+        let answered = two.receive(request.payload[...], from: NodeID(1), at: .zero, clock: clock)
+        let response = try #require(answered)
+        _ = one.receive(response[...], from: NodeID(3), at: .zero, clock: clock)
+        #expect(one.rejected == 1 && one.responsesAccepted == 0)
+        _ = one.receive(response[...], from: NodeID(2), at: .zero, clock: clock)
+        #expect(one.responsesAccepted == 1)
+        _ = one.receive(response[...], from: NodeID(2), at: .zero, clock: clock)
+        #expect(one.rejected == 2 && one.responsesAccepted == 1)
     }
 
     @Test func `bytes that are no message are refused, and counted`() throws {
-        var random = SeededGenerator(seed: 7)
+        var random = SeededRandom(seed: 7)
         var one = ClockProbes(peers: [NodeID(2)], seed: 1, at: .zero)
         let hostile: [[UInt8]] = [
             [], [0], [3], [1], [1, 1, 2, 3, 4, 5, 6, 7, 8, 9], [2, 0, 0, 0, 0, 0, 0, 0, 0],
             [2] + [UInt8](repeating: 0, count: 16) + [65],
         ]
         for bytes in hostile {
-            let answer = one.receive(bytes[...], from: NodeID(2), at: .zero, clock: clock)
-            #expect(answer == nil)
+            let response = one.receive(bytes[...], from: NodeID(2), at: .zero, clock: clock)
+            #expect(response == nil)
         }
-        #expect(one.refused == UInt64(hostile.count))
+        #expect(one.rejected == UInt64(hostile.count))
         for _ in 0..<5_000 {
             let bytes = (0..<Int(random.next(below: 40))).map { _ in UInt8(truncatingIfNeeded: random.next())
             }
             _ = one.receive([2] + bytes, from: NodeID(2), at: .zero, clock: clock)
         }
-        #expect(one.answered == 0)
+        #expect(one.responsesAccepted == 0)
     }
 }

@@ -22,14 +22,14 @@ import Testing
     @Test func `what nodes tell each other moves the hybrid clock alone`() throws {
         var clocks = ProcessClocks(name: "a")
         clocks.tick(at: Self.at(5))
-        #expect(clocks.departure(at: Self.at(5)) == HybridTime(Self.at(5), 1))
+        #expect(clocks.timestampForSend(at: Self.at(5)) == HybridTime(Self.at(5), 1))
         try clocks.follow(HybridTime(Self.at(9), 4), at: Self.at(6))
         #expect(clocks.hybrid == HybridTime(Self.at(9), 5))
-        #expect(clocks.departure(at: Self.at(12)) == HybridTime(Self.at(12)))
+        #expect(clocks.timestampForSend(at: Self.at(12)) == HybridTime(Self.at(12)))
         try clocks.follow(HybridTime(Self.at(9), 4), at: Self.at(11))
         #expect(clocks.hybrid == HybridTime(Self.at(12), 1))
         #expect(clocks.lamport == 1 && clocks.vector.counts == ["a": 1])
-        #expect(throws: ClockError.ahead(milliseconds: 10_001, most: .seconds(10))) {
+        #expect(throws: ClockError.ahead(milliseconds: 10_001, limit: .seconds(10))) {
             try clocks.follow(HybridTime(Self.at(10_020)), at: Self.at(19))
         }
         #expect(throws: ClockError.self) {
@@ -61,7 +61,7 @@ import Testing
         var clocks = ProcessClocks(name: "a", maximumSkew: .seconds(1))
         clocks.tick(at: Self.at(1))
         let before = clocks.stamp
-        func refusal(_ stamp: Stamp) -> ClockError? {
+        func rejection(_ stamp: Stamp) -> ClockError? {
             do throws(ClockError) {
                 try clocks.observe(stamp, at: Self.at(1))
                 return nil
@@ -70,16 +70,17 @@ import Testing
             }
         }
         #expect(
-            refusal(Stamp(lamport: 7, hybrid: HybridTime(Self.at(1002))))
-                == .ahead(milliseconds: 1001, most: .seconds(1)))
-        #expect(refusal(Stamp(hybrid: HybridTime(Self.at(.max)))) != nil)
-        #expect(refusal(Stamp(lamport: .max)) == .tooLarge(.lamport))
-        #expect(refusal(Stamp(lamport: ProcessClocks.most)) == .tooLarge(.lamport))
-        #expect(refusal(Stamp(vector: VectorTime(["b": ProcessClocks.most]))) == .tooLarge(.vector))
-        let many = Dictionary(uniqueKeysWithValues: (0..<VectorTime.most).map { ("p\($0)", UInt64(1)) })
-        #expect(refusal(Stamp(vector: VectorTime(many))) == .tooManyProcesses)
+            rejection(Stamp(lamport: 7, hybrid: HybridTime(Self.at(1002))))
+                == .ahead(milliseconds: 1001, limit: .seconds(1)))
+        #expect(rejection(Stamp(hybrid: HybridTime(Self.at(.max)))) != nil)
+        #expect(rejection(Stamp(lamport: .max)) == .tooLarge(.lamport))
+        #expect(rejection(Stamp(lamport: ProcessClocks.maxCount)) == .tooLarge(.lamport))
+        #expect(rejection(Stamp(vector: VectorTime(["b": ProcessClocks.maxCount]))) == .tooLarge(.vector))
+        let many = Dictionary(
+            uniqueKeysWithValues: (0..<VectorTime.maxProcesses).map { ("p\($0)", UInt64(1)) })
+        #expect(rejection(Stamp(vector: VectorTime(many))) == .tooManyProcesses)
         #expect(clocks.stamp == before)
-        #expect(refusal(Stamp(hybrid: HybridTime(Self.at(1001)))) == nil)
+        #expect(rejection(Stamp(hybrid: HybridTime(Self.at(1001)))) == nil)
         #expect(VectorTime(many.merging(["q": 1]) { $1 }) == nil)
     }
 
@@ -115,7 +116,7 @@ import Testing
             var stamp: Stamp
             var known: Set<Int>
         }
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         let names = ["a", "b", "c", "d"]
         var clocks = names.map { ProcessClocks(name: $0) }
         var known = names.map { _ in Set<Int>() }
@@ -124,8 +125,8 @@ import Testing
         for time in 0..<120 {
             let who = Int(random.next(below: 4))
             let wall = Self.at(1_000 + Int64(time / 4) + Int64(random.next(below: 7)) + Int64(who * 5))
-            if let place = mail.firstIndex(where: { $0.to == who }), random.next(below: 2) == 0 {
-                let message = mail.remove(at: place)
+            if let index = mail.firstIndex(where: { $0.to == who }), random.next(below: 2) == 0 {
+                let message = mail.remove(at: index)
                 try clocks[who].observe(message.stamp, at: wall)
                 known[who].formUnion(message.known)
             } else {
@@ -137,8 +138,8 @@ import Testing
                 mail.append((Int(random.next(below: 4)), clocks[who].stamp, known[who]))
             }
         }
-        for (place, event) in events.enumerated() {
-            for (other, earlier) in events.enumerated() where other != place {
+        for (index, event) in events.enumerated() {
+            for (other, earlier) in events.enumerated() where other != index {
                 let order = earlier.stamp.compared(with: event.stamp)?.order
                 let happenedBefore = event.known.contains(other)
                 #expect((order == .before) == happenedBefore)

@@ -64,9 +64,9 @@ import Testing
 
     @Test func `who loses its vote stands for election until that is committed`() {
         let (one, two) = (NodeID(1), NodeID(2))
-        let joint = PlacedConfiguration(
+        let joint = IndexedConfiguration(
             index: LogIndex(1), configuration: Configuration(voters: [two], outgoing: [one, two]))
-        let last = PlacedConfiguration(
+        let last = IndexedConfiguration(
             index: LogIndex(2), configuration: Configuration(voters: [two], learners: [one]))
         for commit in [1, 2] {
             var log = LogTerms()
@@ -122,7 +122,7 @@ import Testing
             let begun = cluster.now
             #expect(cluster.run(upTo: .seconds(5)) { cluster.leader?.raft.isReady == true })
             spans.append((cluster.now - begun).milliseconds)
-            #expect(cluster.checker.breaches.isEmpty)
+            #expect(cluster.checker.violations.isEmpty)
         }
         spans.sort()
         #expect(spans.count == 40 && spans[20] < 60, "\(spans)")
@@ -137,7 +137,7 @@ import Testing
         for node in cluster.nodes { cluster.crash(node.id) }
         for node in cluster.nodes.dropLast() { cluster.restart(node.id) }
         #expect(cluster.run(upTo: .milliseconds(500)) { cluster.leader != nil })
-        #expect(cluster.checker.breaches.isEmpty)
+        #expect(cluster.checker.violations.isEmpty)
     }
 
     @Test func `messages with absurd numbers are dropped`() {
@@ -230,15 +230,15 @@ import Testing
             $0.maxUncommittedBytes = 100
             $0.maxUncommittedEntries = 4
         }
-        let refusal = Effect.proposalRefused(count: 1, reason: .tooMuchUncommitted)
+        let rejection = Effect.proposalRejected(count: 1, reason: .tooMuchUncommitted)
         // The no-op is committed, so nothing is uncommitted.
-        #expect(!solo.turn(Self.proposal(500)).contains(refusal))
-        #expect(solo.turn(Self.proposal(1)).contains(refusal))
+        #expect(!solo.turn(Self.proposal(500)).contains(rejection))
+        #expect(solo.turn(Self.proposal(1)).contains(rejection))
         _ = solo.receive(2, 1, matched(2, after: position(1, 1)))
         _ = solo.receive(3, 1, matched(2, after: position(1, 1)))
         #expect(solo.raft.commit == LogIndex(2) && solo.raft.uncommittedBytes == 0)
-        for _ in 0..<4 { #expect(!solo.turn(Self.proposal(1)).contains(refusal)) }
-        #expect(solo.turn(Self.proposal(1)).contains(refusal))
+        for _ in 0..<4 { #expect(!solo.turn(Self.proposal(1)).contains(rejection)) }
+        #expect(solo.turn(Self.proposal(1)).contains(rejection))
     }
 
     @Test func `an acknowledgement of entries that were overwritten does not count for the new ones`() {
@@ -305,8 +305,8 @@ import Testing
 
     @Test func `a follower's question is answered at once where leader and asker are a quorum`() {
         var solo = ReplicationBehaviourTests.leader()
-        let answers = sent(solo.receive(2, 1, .readIndexRequest(token: 40)))
-        #expect(answers == [.readIndexResponse(token: 40, index: LogIndex(1))])
+        let responses = sent(solo.receive(2, 1, .readIndexRequest(token: 40)))
+        #expect(responses == [.readIndexResponse(token: 40, index: LogIndex(1))])
         // A request from an older term proves nothing.
         #expect(
             !sent(solo.receive(2, 0, .readIndexRequest(token: 41))).contains { body in

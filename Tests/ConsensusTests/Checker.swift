@@ -4,7 +4,7 @@ import Testing
 
 /// Observes a cluster and records every violation of Raft's safety properties (thesis, figure 3.2).
 struct Checker {
-    private(set) var breaches: [String] = []
+    private(set) var violations: [String] = []
     /// The committed entries, from index 1 on.
     private(set) var ledger: [(term: Term, hash: UInt64)] = []
     private var leaders: [Term: NodeID] = [:]
@@ -15,7 +15,9 @@ struct Checker {
     private var reads: [UInt64: Int] = [:]
     private(set) var readsAnswered = 0
 
-    private mutating func breach(_ text: String) { if breaches.count < 10 { breaches.append(text) } }
+    private mutating func recordViolation(_ text: String) {
+        if violations.count < 10 { violations.append(text) }
+    }
 
     private func hash(_ entry: Entry) -> UInt64 { fnv1a(entry.payload, seed: UInt64(entry.kind.rawValue)) }
 
@@ -27,18 +29,18 @@ struct Checker {
         for case .transition(let transition) in effects
         where transition.to == .leader && transition.from != .leader {
             if let other = leaders[node.raft.term], other != node.id {
-                breach("election safety: \(other) and \(node.id) lead in term \(node.raft.term)")
+                recordViolation("election safety: \(other) and \(node.id) lead in term \(node.raft.term)")
             }
             leaders[node.raft.term] = node.id
             // A node that is being removed may still be needed to commit its removal.
             if !node.raft.configuration.isVoter(node.id), node.raft.configurationIndex <= node.raft.commit {
-                breach("\(node.id) leads but is no voter")
+                recordViolation("\(node.id) leads but is no voter")
             }
             let last = LogIndex(UInt64(ledger.count))
             if let committed = ledger.last, last >= node.raft.firstIndex,
                 node.raft.term(at: last) != committed.term
             {
-                breach("leader completeness: \(node.raft) has not \(last)@\(committed.term)")
+                recordViolation("leader completeness: \(node.raft) has not \(last)@\(committed.term)")
             }
         }
     }
@@ -46,13 +48,15 @@ struct Checker {
     /// After a turn: terms and commit indexes never decrease, and no match index exceeds what is durable on
     /// that peer.
     mutating func check(_ node: Node, _ cluster: Cluster) {
-        let place = slot(node.id)
-        if node.raft.term < terms[place] { breach("term of \(node.id) went back to \(node.raft.term)") }
-        terms[place] = node.raft.term
-        if node.raft.commit < commits[place] {
-            breach("commit of \(node.id) went back to \(node.raft.commit)")
+        let index = slot(node.id)
+        if node.raft.term < terms[index] {
+            recordViolation("term of \(node.id) went back to \(node.raft.term)")
         }
-        commits[place] = node.raft.commit
+        terms[index] = node.raft.term
+        if node.raft.commit < commits[index] {
+            recordViolation("commit of \(node.id) went back to \(node.raft.commit)")
+        }
+        commits[index] = node.raft.commit
         for peer in node.raft.peers where peer.match > .zero {
             let disk = cluster[peer.id].disk
             let isCurrent = cluster[peer.id].raft.term == node.raft.term
@@ -60,7 +64,7 @@ struct Checker {
             if let term = node.raft.term(at: peer.match),
                 !disk.holds(LogPosition(index: peer.match, term: term))
             {
-                breach(
+                recordViolation(
                     """
                     match: \(node.id) takes \(peer.match) for durable on \(peer.id), which has \
                     \(disk.lastIndex)
@@ -88,16 +92,16 @@ struct Checker {
         default: break
         }
         if node.disk.hardState.term < message.term {
-            breach("\(node.id) sends \(message) before its term is durable")
+            recordViolation("\(node.id) sends \(message) before its term is durable")
         }
     }
 
     private mutating func recordVote(_ node: Node, _ term: Term, for candidate: NodeID) {
         if node.disk.hardState.term == term && node.disk.hardState.vote != candidate {
-            breach("vote of \(node.id) in \(term) for \(candidate) is not durable")
+            recordViolation("vote of \(node.id) in \(term) for \(candidate) is not durable")
         }
         if let other = votes[slot(node.id)][term], other != candidate {
-            breach("\(node.id) votes for \(other) and \(candidate) in \(term)")
+            recordViolation("\(node.id) votes for \(other) and \(candidate) in \(term)")
         }
         votes[slot(node.id)][term] = candidate
     }
@@ -110,7 +114,7 @@ struct Checker {
             let previous = node.memory.term(at: entry.index.previous) ?? .zero
             let hash = hash(entry)
             if let known = seen[position], known != (previous, hash) {
-                breach("log matching: \(position) on \(node.id) differs")
+                recordViolation("log matching: \(position) on \(node.id) differs")
             }
             seen[position] = (previous, hash)
         }
@@ -122,19 +126,21 @@ struct Checker {
         while node.applied < index {
             let next = node.applied.next
             guard next > node.memory.base.index, next <= node.memory.lastIndex else {
-                return breach("\(node.id) is to apply \(next), which it does not have")
+                return recordViolation("\(node.id) is to apply \(next), which it does not have")
             }
             let entry = node.memory.entries[Int(next - node.memory.base.index) - 1]
-            let place = Int(next.rawValue) - 1
-            if place < ledger.count {
-                if ledger[place] != (entry.term, hash(entry)) {
-                    breach("state machine safety: \(node.id) applies another entry at \(next)")
+            let index = Int(next.rawValue) - 1
+            if index < ledger.count {
+                if ledger[index] != (entry.term, hash(entry)) {
+                    recordViolation("state machine safety: \(node.id) applies another entry at \(next)")
                 }
             } else {
                 ledger.append((entry.term, hash(entry)))
                 let position = LogPosition(index: next, term: entry.term)
                 let isHeld = node.raft.configuration.quorum.isReached { cluster[$0].disk.holds(position) }
-                if !isHeld { breach("\(position) is committed by \(node.id) but not durable on a quorum") }
+                if !isHeld {
+                    recordViolation("\(position) is committed by \(node.id) but not durable on a quorum")
+                }
             }
             node.applied = next
         }
@@ -142,9 +148,10 @@ struct Checker {
 
     /// A checkpoint only covers what is committed.
     mutating func installed(_ reference: SnapshotReference, _ node: Node) {
-        let place = Int(reference.position.index.rawValue) - 1
-        if place >= ledger.count || ledger[place].term != reference.position.term {
-            breach("\(node.id) installs a checkpoint at \(reference.position), which is not committed")
+        let index = Int(reference.position.index.rawValue) - 1
+        if index >= ledger.count || ledger[index].term != reference.position.term {
+            recordViolation(
+                "\(node.id) installs a checkpoint at \(reference.position), which is not committed")
         }
     }
 
@@ -152,10 +159,10 @@ struct Checker {
     mutating func readReady(_ token: UInt64, _ index: LogIndex, _ node: Node) {
         readsAnswered += 1
         guard let begun = reads.removeValue(forKey: token) else {
-            return breach("read \(token) answered twice")
+            return recordViolation("read \(token) answered twice")
         }
         if index.rawValue < UInt64(begun) {
-            breach("stale read on \(node.id): \(index) after \(begun) was committed")
+            recordViolation("stale read on \(node.id): \(index) after \(begun) was committed")
         }
     }
 }

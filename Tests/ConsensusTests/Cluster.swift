@@ -52,11 +52,11 @@ struct Disk {
             entries = []
         }
         var log = LogTerms(after: base)
-        var configurations: [PlacedConfiguration] = []
+        var configurations: [IndexedConfiguration] = []
         for entry in entries {
             log.append(term: entry.term)
             if entry.kind == .configuration, let configuration = try? Configuration(decoding: entry.payload) {
-                configurations.append(PlacedConfiguration(index: entry.index, configuration: configuration))
+                configurations.append(IndexedConfiguration(index: entry.index, configuration: configuration))
             }
         }
         return Raft.Restored(
@@ -93,9 +93,9 @@ final class Cluster {
     struct Faults {
         var loss: UInt64 = 0  // of 1000
         var duplicates: UInt64 = 0  // of 1000
-        var delay = Instant.Span.milliseconds(1)..<Instant.Span.microseconds(1001)
-        var sync = Instant.Span.milliseconds(1)..<Instant.Span.microseconds(1001)
-        var turn = Instant.Span.zero
+        var delay = Instant.TimeAmount.milliseconds(1)..<Instant.TimeAmount.microseconds(1001)
+        var sync = Instant.TimeAmount.milliseconds(1)..<Instant.TimeAmount.microseconds(1001)
+        var turn = Instant.TimeAmount.zero
         var fetchFailures: UInt64 = 0  // of 1000
         var shortSends: UInt64 = 0  // of 1000: the driver sends fewer entries than requested
     }
@@ -115,7 +115,7 @@ final class Cluster {
     var tune: (inout Raft.Options) -> Void = { _ in }
     /// Called for each event that a node handles and each effect that it emits.
     var observe: ((Cluster, NodeID, Observation) -> Void)?
-    var generator: SeededGenerator
+    var generator: SeededRandom
     private var blocked: Set<Link> = []
     private var queue = TimeQueue<Item>()
     private var effects: [Effect] = []
@@ -134,13 +134,13 @@ final class Cluster {
         _ count: Int, configuration: Configuration? = nil, seed: UInt64 = 1,
         tune: @escaping (inout Raft.Options) -> Void = { _ in }
     ) {
-        generator = SeededGenerator(seed: seed)
+        generator = SeededRandom(seed: seed)
         self.tune = tune
         let ids = (1...UInt64(count)).map { NodeID($0) }
-        let founding = SnapshotReference(
+        let bootstrap = SnapshotReference(
             position: .origin, configuration: configuration ?? Configuration(voters: ids))
         for id in ids {
-            var disk = Disk(snapshot: founding)
+            var disk = Disk(snapshot: bootstrap)
             nodes.append(Node(id: id, disk: disk, raft: makeRaft(id, disk.recover())))
         }
         for node in nodes { arrangeWake(node) }
@@ -164,7 +164,7 @@ final class Cluster {
         nodes.filter { $0.isUp && $0.raft.role == .leader }.max { $0.raft.term < $1.raft.term }
     }
 
-    func run(for span: Instant.Span) { run(until: now + span) }
+    func run(for span: Instant.TimeAmount) { run(until: now + span) }
 
     func run(until end: Instant) {
         while let next = queue.nextTime, next <= end { runOne() }
@@ -172,7 +172,7 @@ final class Cluster {
     }
 
     /// Runs until `condition` holds or `limit` has passed. Returns whether it holds.
-    func run(upTo limit: Instant.Span, until condition: () -> Bool) -> Bool {
+    func run(upTo limit: Instant.TimeAmount, until condition: () -> Bool) -> Bool {
         let end = now + limit
         while !condition() {
             guard let next = queue.nextTime, next <= end else { return false }
@@ -188,7 +188,7 @@ final class Cluster {
         node.inbox.append(event)
         guard !node.hasTurn else { return }
         node.hasTurn = true
-        let wait = faults.turn == .zero ? Instant.Span.zero : generator.next(in: .zero..<faults.turn)
+        let wait = faults.turn == .zero ? Instant.TimeAmount.zero : generator.next(in: .zero..<faults.turn)
         queue.add(.turn(id, incarnation: node.incarnation), at: now + wait)
     }
 
@@ -335,7 +335,7 @@ final class Cluster {
             queue.add(
                 .fetched(node.id, incarnation: node.incarnation, reference, from: source), at: now + wait)
         case .readReady(let token, let index): checker.readReady(token, index, node)
-        case .proposed, .proposalRefused, .readFailed, .transferEnded: break
+        case .proposed, .proposalRejected, .readFailed, .transferEnded: break
         case .transition(let step):
             steps.insert("\(step.from.name) -> \(step.to.name): \(step.reason.cause.name)")
         }
@@ -407,12 +407,12 @@ struct TimeQueue<Item> {
     mutating func add(_ item: Item, at time: Instant) {
         heap.append((time, added, item))
         added += 1
-        var place = heap.count - 1
-        while place > 0 {
-            let parent = (place - 1) / 2
-            guard isEarlier(place, parent) else { break }
-            heap.swapAt(place, parent)
-            place = parent
+        var index = heap.count - 1
+        while index > 0 {
+            let parent = (index - 1) / 2
+            guard isEarlier(index, parent) else { break }
+            heap.swapAt(index, parent)
+            index = parent
         }
     }
 
@@ -421,16 +421,16 @@ struct TimeQueue<Item> {
         let last = heap.removeLast()
         if !heap.isEmpty {
             heap[0] = last
-            var place = 0
+            var index = 0
             while true {
-                var least = place
-                for child in [2 * place + 1, 2 * place + 2]
-                where child < heap.count && isEarlier(child, least) {
-                    least = child
+                var minimum = index
+                for child in [2 * index + 1, 2 * index + 2]
+                where child < heap.count && isEarlier(child, minimum) {
+                    minimum = child
                 }
-                if least == place { break }
-                heap.swapAt(place, least)
-                place = least
+                if minimum == index { break }
+                heap.swapAt(index, minimum)
+                index = minimum
             }
         }
         return (first.time, first.item)

@@ -61,8 +61,8 @@ struct Solo {
 }
 
 func entries(_ terms: [UInt64], after index: UInt64) -> [Entry] {
-    terms.enumerated().map { place, term in
-        Entry(index: LogIndex(index + UInt64(place) + 1), term: Term(term), kind: .command, payload: [1])
+    terms.enumerated().map { position, term in
+        Entry(index: LogIndex(index + UInt64(position) + 1), term: Term(term), kind: .command, payload: [1])
     }
 }
 

@@ -50,7 +50,7 @@ import Testing
 @Suite struct LogTermsTests {
     /// Random operations, against a plain list of terms.
     @Test func `as a list of terms would`() {
-        var generator = SeededGenerator(seed: 5)
+        var generator = SeededRandom(seed: 5)
         for _ in 0..<200 {
             var base = position(3, 2)
             var log = LogTerms(after: base)
@@ -63,9 +63,9 @@ import Testing
                     log.append(term: Term(term), count: count)
                     model += Array(repeating: term, count: count)
                 case 2:
-                    let kept = generator.next(below: UInt64(model.count) + 2)
-                    log.truncate(from: base.index + kept + 1)
-                    model = Array(model.prefix(Int(kept)))
+                    let retained = generator.next(below: UInt64(model.count) + 2)
+                    log.truncate(from: base.index + retained + 1)
+                    model = Array(model.prefix(Int(retained)))
                 default:
                     let gone = Int(generator.next(below: UInt64(model.count) + 1))
                     log.compact(upTo: base.index + UInt64(gone))
@@ -83,8 +83,8 @@ import Testing
         let all = [base.term.rawValue] + model
         #expect(log.base == base && log.lastIndex == base.index + UInt64(model.count))
         #expect(log.last.term.rawValue == all.last && log.isEmpty == model.isEmpty)
-        for place in 0..<all.count where log.term(at: base.index + UInt64(place)) != Term(all[place]) {
-            Issue.record("\(log) at \(place)")
+        for index in 0..<all.count where log.term(at: base.index + UInt64(index)) != Term(all[index]) {
+            Issue.record("\(log) at \(index)")
         }
         #expect(log.term(at: base.index.previous) == nil && log.term(at: log.lastIndex.next) == nil)
         for term in 0..<(all.last ?? 0) + 2 {

@@ -31,14 +31,14 @@ import Testing
 /// One seed's run: faults for a while, then a time without them in which all must converge.
 struct FaultyRun {
     let cluster: Cluster
-    var generator: SeededGenerator
+    var generator: SeededRandom
     var problems: [String] = []
     private var token: UInt64 = 0
     private var proposals: UInt64 = 0
     private let changesMembers: Bool
 
     init(seed: UInt64) {
-        generator = SeededGenerator(seed: seed)
+        generator = SeededRandom(seed: seed)
         let count = Int(3 + 2 * generator.next(below: 2))
         let draw = generator.next(below: 3)
         let hasLearner = count == 5 && draw == 0
@@ -80,7 +80,7 @@ struct FaultyRun {
             use()
         }
         converge()
-        problems += cluster.checker.breaches
+        problems += cluster.checker.violations
     }
 
     private mutating func pick() -> Node {
@@ -110,7 +110,7 @@ struct FaultyRun {
         case 11:
             for other in cluster.nodes { cluster.post(.peerUnreachable(node.id), to: other.id) }
         case 12 where changesMembers: changeMembers()
-        case 13: if let leader = cluster.leader { cluster.post(.overtaken, to: leader.id) }
+        case 13: if let leader = cluster.leader { cluster.post(.linkSaturated, to: leader.id) }
         default: break
         }
     }

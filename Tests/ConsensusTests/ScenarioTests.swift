@@ -4,18 +4,18 @@ import Testing
 /// Replays the files of `Scenarios`. With `PARLEY_REWRITE=1` they are rewritten instead: only keep a change
 /// whose cause you understand.
 @Suite struct ScenarioTests {
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(
+    static let directory = URL(fileURLWithPath: #filePath).deletingLastPathComponent().appending(
         path: "Scenarios")
 
     static let names: [String] = {
-        let files = (try? FileManager.default.contentsOfDirectory(atPath: folder.path)) ?? []
+        let files = (try? FileManager.default.contentsOfDirectory(atPath: directory.path)) ?? []
         return files.filter { $0.hasSuffix(".txt") }.sorted()
     }()
 
     @Test func `there are scenarios`() { #expect(Self.names.count >= 8) }
 
     @Test(arguments: names) func `the transcript is as written`(_ name: String) throws {
-        let file = Self.folder.appending(path: name)
+        let file = Self.directory.appending(path: name)
         let text = try String(contentsOf: file, encoding: .utf8)
         let runner = ScenarioRunner()
         var rewritten: [String] = []

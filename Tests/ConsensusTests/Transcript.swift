@@ -14,24 +14,24 @@ final class ScenarioRunner {
     func run(_ commands: [String]) -> String {
         lines = []
         for command in commands where !command.isEmpty && !command.hasPrefix("#") {
-            let words = command.split(separator: " ").map(String.init)
-            if let problem = run(words) { lines.append("\(command): \(problem)") }
+            let text = command.split(separator: " ").map(String.init)
+            if let problem = run(text) { lines.append("\(command): \(problem)") }
         }
-        for breach in cluster?.checker.breaches ?? [] { lines.append("BREACH \(breach)") }
+        for breach in cluster?.checker.violations ?? [] { lines.append("BREACH \(breach)") }
         return lines.isEmpty ? "ok" : lines.joined(separator: "\n")
     }
 
     /// Runs one command. Returns an error message if it fails.
-    private func run(_ words: [String]) -> String? {
-        if words[0] == "nodes" { return start(words) }
+    private func run(_ text: [String]) -> String? {
+        if text[0] == "nodes" { return start(text) }
         guard let cluster else { return "no nodes yet" }
-        func node(_ place: Int) -> NodeID? {
-            words.count > place ? UInt64(words[place]).map { NodeID($0) } : nil
+        func node(_ index: Int) -> NodeID? {
+            text.count > index ? UInt64(text[index]).map { NodeID($0) } : nil
         }
-        switch words[0] {
+        switch text[0] {
         // elapse 400ms
         case "elapse":
-            guard let count = Int(words[1].dropLast(2)) else { return "how long?" }
+            guard let count = Int(text[1].dropLast(2)) else { return "how long?" }
             cluster.run(for: .milliseconds(count))
         // elect: runs until there is a leader that has committed in its term
         case "elect":
@@ -46,7 +46,7 @@ final class ScenarioRunner {
             }
         // await-match 1 2: runs until leader 1 knows a majority to hold the entry at 2
         case "await-match":
-            guard let id = node(1), let index = UInt64(words[2]) else { return "what?" }
+            guard let id = node(1), let index = UInt64(text[2]) else { return "what?" }
             let isHeld = {
                 let raft = cluster[id].raft
                 return raft.configuration.quorum.isReached { other in
@@ -59,7 +59,7 @@ final class ScenarioRunner {
         case "loud": isQuiet = false
         // partition 1 2 | 3
         case "partition":
-            let groups = words.dropFirst().split(separator: "|")
+            let groups = text.dropFirst().split(separator: "|")
             cluster.partition(groups.map { $0.compactMap { UInt64($0).map { NodeID($0) } } })
         // block 1 2: what 1 sends does not reach 2
         case "block": if let from = node(1), let to = node(2) { cluster.block(from, to) }
@@ -77,7 +77,7 @@ final class ScenarioRunner {
         // propose 1 a b c
         case "propose":
             if let node = node(1) {
-                cluster.post(.propose(words.dropFirst(2).map { Proposal(payload: Array($0.utf8)) }), to: node)
+                cluster.post(.propose(text.dropFirst(2).map { Proposal(payload: Array($0.utf8)) }), to: node)
             }
         // read 1
         case "read":
@@ -88,9 +88,9 @@ final class ScenarioRunner {
             if let leader = node(1) { cluster.post(.transferLeadership(to: node(2)), to: leader) }
         // hamper 1 / relieve 1: the disk becomes full, or recovers
         case "hamper", "relieve":
-            if let node = node(1) { cluster.post(.hampered(words[0] == "hamper"), to: node) }
+            if let node = node(1) { cluster.post(.storageDegraded(text[0] == "hamper"), to: node) }
         // overtake: the leader's link is saturated
-        case "overtake": if let leader = cluster.leader { cluster.post(.overtaken, to: leader.id) }
+        case "overtake": if let leader = cluster.leader { cluster.post(.linkSaturated, to: leader.id) }
         // checkpoint 1
         case "checkpoint": if let node = node(1) { cluster.checkpoint(node) }
         // state: one line for each node
@@ -107,12 +107,12 @@ final class ScenarioRunner {
     }
 
     /// nodes 5 learners=4,5 seed=2 entries=1 (in one append at most)
-    private func start(_ words: [String]) -> String? {
-        guard words.count > 1, let count = Int(words[1]) else { return "how many?" }
+    private func start(_ text: [String]) -> String? {
+        guard text.count > 1, let count = Int(text[1]) else { return "how many?" }
         var learners: [NodeID] = []
         var seed: UInt64 = 1
         var entries = 4096
-        for word in words.dropFirst(2) {
+        for word in text.dropFirst(2) {
             let pair = word.split(separator: "=")
             if pair[0] == "learners" {
                 learners = pair[1].split(separator: ",").compactMap { UInt64($0) }.map { NodeID($0) }
@@ -153,12 +153,12 @@ final class ScenarioRunner {
         case .peerDisconnected(let node): "connections of \(node) closed"
         case .snapshotInstalled(let reference): "installed checkpoint \(reference.position)"
         case .snapshotFailed(let reference): "failed to fetch checkpoint \(reference.position)"
-        case .entitled: "has its vote"
+        case .becameEligible: "has its vote"
         case .committedElsewhere(let position): "hears that \(position) is committed"
-        case .forgetful(let node): "\(node) knows that it has forgotten something"
-        case .overtaken: "its line can't carry what is written"
+        case .stateLost(let node): "\(node) knows that it has forgotten something"
+        case .linkSaturated: "its line can't carry what is written"
         case .outOfService: "it is taken out of service"
-        case .hampered(let isHampered): isHampered ? "the disk fails it" : "the disk is well again"
+        case .storageDegraded(let isHampered): isHampered ? "the disk fails it" : "the disk is well again"
         }
     }
 
@@ -169,7 +169,7 @@ final class ScenarioRunner {
         case .replicate(let replicate):
             "replicate to \(replicate.to): \(replicate.count) after \(replicate.previous)"
         case .proposed(let first, let count, let term): "proposed \(count) at \(first)@\(term)"
-        case .proposalRefused(let count, let reason): "refused \(count): \(reason)"
+        case .proposalRejected(let count, let reason): "refused \(count): \(reason)"
         case .committed(let index): "commit \(index)"
         case .readReady(let token, let index): "read \(token) at \(index)"
         case .readFailed(let token): "read \(token) fails"

@@ -49,7 +49,7 @@ private struct EchoLoop: ~Copyable {
         let poller = try Poller()
         var server = try HTTPServer(listeningOn: "127.0.0.1:\(port)")
         try server.register(with: poller)
-        try poller.add(stopping.bell.descriptor, token: 0, for: .read)
+        try poller.add(stopping.wakeup.descriptor, token: 0, for: .read)
         self.poller = poller
         self.server = server
         self.resource = resource
@@ -70,7 +70,7 @@ private struct EchoLoop: ~Copyable {
             server.expire(at: now, on: poller, into: &inbox)
             var next = 0
             while next < inbox.count {
-                if case .request(let id, let request) = inbox[next] { answer(id, request, now, &inbox) }
+                if case .request(let id, let request) = inbox[next] { response(id, request, now, &inbox) }
                 next += 1
             }
             inbox.removeAll(keepingCapacity: true)
@@ -79,7 +79,7 @@ private struct EchoLoop: ~Copyable {
         }
     }
 
-    private mutating func answer(
+    private mutating func response(
         _ id: ConnectionID, _ request: Request, _ now: Instant, _ inbox: inout [Inbound]
     ) {
         var response = Response(status: 200, body: request.body)
@@ -159,9 +159,9 @@ func readUntil(_ wanted: String, _ socket: borrowing Descriptor) -> String {
     var buffer = [UInt8](repeating: 0, count: 65_536)
     for _ in 0..<10_000 {
         switch buffer.withUnsafeMutableBytes({ socket.receive(into: $0) }) {
-        case .moved(let count): text += String(decoding: buffer[..<count], as: UTF8.self)
+        case .transferred(let count): text += String(decoding: buffer[..<count], as: UTF8.self)
         case .blocked: usleep(1000)
-        case .ended, .broken: return text + "|end"
+        case .endOfStream, .broken: return text + "|end"
         }
         if text.contains(wanted) { break }
     }
@@ -169,7 +169,7 @@ func readUntil(_ wanted: String, _ socket: borrowing Descriptor) -> String {
 }
 
 /// Sends a short text.
-func say(_ text: String, _ socket: borrowing Descriptor) {
+func sendText(_ text: String, _ socket: borrowing Descriptor) {
     var text = text
     _ = text.withUTF8 { socket.send(UnsafeRawBufferPointer($0)) }
 }

@@ -6,7 +6,7 @@ import Testing
 
 /// Peers with unresolvable host names are reached at the addresses given to the transport, and only there.
 @Suite(.serialized, .timeLimit(.minutes(1))) struct NamedPeerTests {
-    private static let place = "peer.invalid:7071"
+    private static let authority = "peer.invalid:7071"
     private let transport: PeerTransport
     private let reports: Mailbox<PeerReport>
 
@@ -18,17 +18,18 @@ import Testing
 
     private func locate(_ servers: EchoServer...) throws {
         let addresses = try servers.map { try SocketAddress.resolve("127.0.0.1:\($0.port)")[0] }
-        #expect(transport.post(.locate(peer: NodeID(1), place: Self.place, addresses: addresses)))
+        #expect(
+            transport.post(.setAddresses(peer: NodeID(1), authority: Self.authority, addresses: addresses)))
     }
 
     /// Posts a batch, and returns the status or the failure reason.
     private func post(_ path: String) -> (status: Int?, reason: String, reached: Bool) {
-        let url = "http://\(Self.place)\(path)"
+        let url = "http://\(Self.authority)\(path)"
         #expect(transport.post(.send(peer: NodeID(1), batch: 1, url: url, body: [])))
         var batch: [PeerReport] = []
         reports.wait(until: Clock.now() + .seconds(10), into: &batch)
         switch batch.first {
-        case .answered(_, _, let status, _): return (status, "", true)
+        case .responded(_, _, let status, _): return (status, "", true)
         case .failed(_, _, let reason, let reached): return (nil, reason, reached)
         default: return (nil, "silence", true)
         }

@@ -5,7 +5,7 @@ import Primitives
 import Testing
 
 /// The `host:port` of a URL.
-private func place(of url: String) -> String {
+private func authority(of url: String) -> String {
     String(url.dropFirst("http://".count).prefix { $0 != "/" })
 }
 
@@ -15,7 +15,7 @@ private func place(of url: String) -> String {
         let transport: PeerTransport
         let reports: Mailbox<PeerReport>
         private var waiting: [PeerReport] = []
-        private var places: [UInt64: String] = [:]
+        private var authorities: [UInt64: String] = [:]
 
         init(_ limits: PeerTransport.Limits = PeerTransport.Limits()) throws {
             let reports = try Mailbox<PeerReport>(capacity: 100_000)
@@ -25,19 +25,19 @@ private func place(of url: String) -> String {
 
         /// Sends a batch. The peer's address is taken from the URL unless it was set before.
         func send(_ batch: UInt64, to peer: UInt64 = 1, _ url: String, _ body: String = "") {
-            if places[peer] == nil { locate(peer, at: [url]) }
+            if authorities[peer] == nil { locate(peer, at: [url]) }
             #expect(transport.post(.send(peer: NodeID(peer), batch: batch, url: url, body: Array(body.utf8))))
         }
 
         /// Sets a peer's addresses to those of the given URLs.
         func locate(_ peer: UInt64 = 1, as name: String? = nil, at urls: [String]) {
-            let found = urls.map { place(of: $0) }
-            places[peer] = name ?? found[0]
+            let found = urls.map { authority(of: $0) }
+            authorities[peer] = name ?? found[0]
             let addresses = found.compactMap { try? SocketAddress.resolve($0).first }
             #expect(addresses.count == urls.count)
             #expect(
                 transport.post(
-                    .locate(peer: NodeID(peer), place: name ?? found[0], addresses: addresses)))
+                    .setAddresses(peer: NodeID(peer), authority: name ?? found[0], addresses: addresses)))
         }
 
         /// Waits up to ten seconds for the next report.
@@ -66,15 +66,15 @@ private func place(of url: String) -> String {
         let described =
             "POST x 1.1 expect=- content-type=application/x-parley-frames x-test=yes x-empty=-"
         #expect(
-            subject.next() == .answered(peer: NodeID(1), batch: 1, status: 200, body: Array(described.utf8)))
+            subject.next() == .responded(peer: NodeID(1), batch: 1, status: 200, body: Array(described.utf8)))
         for size in [0, 1, 100, 100_000, 1_900_000] {
             let body = [UInt8](repeating: 65, count: size)
             #expect(
                 subject.transport.post(.send(peer: NodeID(1), batch: 2, url: "\(server.url)/x", body: body)))
-            #expect(subject.next() == .answered(peer: NodeID(1), batch: 2, status: 200, body: body))
+            #expect(subject.next() == .responded(peer: NodeID(1), batch: 2, status: 200, body: body))
         }
         subject.send(3, "\(server.url)/missing")
-        #expect(subject.next() == .answered(peer: NodeID(1), batch: 3, status: 404, body: []))
+        #expect(subject.next() == .responded(peer: NodeID(1), batch: 3, status: 404, body: []))
         #expect(server.accepted.now == 1, "the connection is used again")
     }
 
@@ -92,7 +92,7 @@ private func place(of url: String) -> String {
         #expect(subject.transport.post(contentsOf: commands) == 3000)
         var seen = Set<UInt64>()
         for report in subject.next(3000) {
-            guard case .answered(let peer, let batch, 200, let body) = report else {
+            guard case .responded(let peer, let batch, 200, let body) = report else {
                 Issue.record("\(report)")
                 continue
             }
@@ -121,7 +121,8 @@ private func place(of url: String) -> String {
         let second = try EchoServer(port: port)
         usleep(150_000)
         subject.send(4, "\(url)/x", "back")
-        #expect(subject.next() == .answered(peer: NodeID(1), batch: 4, status: 200, body: Array("back".utf8)))
+        #expect(
+            subject.next() == .responded(peer: NodeID(1), batch: 4, status: 200, body: Array("back".utf8)))
         _ = second
     }
 
@@ -131,12 +132,12 @@ private func place(of url: String) -> String {
         let peer = try ScriptedPeer { listener in
             guard let socket = nextConnection(listener) else { return }
             _ = readUntil("one", socket)
-            say("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", socket)
+            sendText("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", socket)
             _ = readUntil("two", socket)
         }
         let subject = try Subject()
         subject.send(1, "\(peer.url)/x", "one")
-        #expect(subject.next() == .answered(peer: NodeID(1), batch: 1, status: 200, body: []))
+        #expect(subject.next() == .responded(peer: NodeID(1), batch: 1, status: 200, body: []))
         subject.send(2, "\(peer.url)/x", "two")
         let lost = try #require(failure(subject.next()))
         #expect(lost.reached, "\(lost.reason)")
@@ -162,7 +163,7 @@ private func place(of url: String) -> String {
         let start = Clock.now()
         for batch in 100..<200 {
             subject.send(UInt64(batch), "\(server.url)/x")
-            guard case .answered(NodeID(1), UInt64(batch), 200, _) = subject.next() else {
+            guard case .responded(NodeID(1), UInt64(batch), 200, _) = subject.next() else {
                 Issue.record("batch \(batch) was not answered")
                 break
             }
@@ -190,8 +191,8 @@ private func place(of url: String) -> String {
                 left -= max(0, count)
                 usleep(5_000)
             }
-            let answer = Array("HTTP/1.1 204 No Content\r\n\r\n".utf8)
-            if left <= 0 { _ = Glibc.send(socket, answer, answer.count, 0) }
+            let response = Array("HTTP/1.1 204 No Content\r\n\r\n".utf8)
+            if left <= 0 { _ = Glibc.send(socket, response, response.count, 0) }
             usleep(100_000)
             close(socket)
         }
@@ -203,7 +204,7 @@ private func place(of url: String) -> String {
         let body = [UInt8](repeating: 65, count: 4_000_000)
         #expect(
             subject.transport.post(.send(peer: NodeID(1), batch: 1, url: "\(peer.url)/x", body: body)))
-        #expect(subject.next() == .answered(peer: NodeID(1), batch: 1, status: 204, body: []))
+        #expect(subject.next() == .responded(peer: NodeID(1), batch: 1, status: 204, body: []))
         #expect(Clock.now() - start > .milliseconds(800))
         peer.join()
     }
@@ -230,20 +231,20 @@ private func place(of url: String) -> String {
         #expect(failure(reports[2])?.reached == true)
         #expect(
             reports.suffix(3)
-                == (3..<6).map { .answered(peer: NodeID(1), batch: $0, status: 200, body: []) }[...])
+                == (3..<6).map { .responded(peer: NodeID(1), batch: $0, status: 200, body: []) }[...])
     }
 
     @Test func `an answer beyond the limit is a failure`() throws {
         let server = try EchoServer()
         var limits = PeerTransport.Limits()
-        limits.answer = 1000
+        limits.maxResponseBytes = 1000
         let subject = try Subject(limits)
         subject.send(1, "\(server.url)/big")
         let tooLarge = try #require(failure(subject.next()))
         #expect(tooLarge.reached)
         #expect(tooLarge.reason == "the response is larger than 1000 bytes")
         subject.send(2, "\(server.url)/x")
-        #expect(subject.next() == .answered(peer: NodeID(1), batch: 2, status: 200, body: []))
+        #expect(subject.next() == .responded(peer: NodeID(1), batch: 2, status: 200, body: []))
     }
 
     @Test func `forgetting a peer and stopping report what was under way`() throws {
@@ -281,8 +282,9 @@ private func place(of url: String) -> String {
         var limits = PeerTransport.Limits()
         limits.fetchChunk = chunk
         let transport = try PeerTransport(limits: limits) { _ = reports.post($0) }
-        let address = try SocketAddress.resolve(place(of: url))
-        #expect(transport.post(.locate(peer: NodeID(1), place: place(of: url), addresses: address)))
+        let address = try SocketAddress.resolve(authority(of: url))
+        #expect(
+            transport.post(.setAddresses(peer: NodeID(1), authority: authority(of: url), addresses: address)))
         #expect(transport.post(.fetch(id: 5, peer: NodeID(1), url: url, offset: offset, limit: limit)))
         var (bytes, offsets): ([UInt8], [UInt64]) = ([], [])
         while true {
@@ -346,8 +348,10 @@ private func place(of url: String) -> String {
         var limits = PeerTransport.Limits()
         (limits.fetches, limits.fetchChunk) = (1, 1000)
         let transport = try PeerTransport(limits: limits) { _ = reports.post($0) }
-        let address = try SocketAddress.resolve(place(of: server.url))
-        #expect(transport.post(.locate(peer: NodeID(1), place: place(of: server.url), addresses: address)))
+        let address = try SocketAddress.resolve(authority(of: server.url))
+        #expect(
+            transport.post(
+                .setAddresses(peer: NodeID(1), authority: authority(of: server.url), addresses: address)))
         for id: UInt64 in [1, 2] {
             let url = "\(server.url)/resource"
             #expect(transport.post(.fetch(id: id, peer: NodeID(1), url: url, offset: 0, limit: .max)))
@@ -366,8 +370,10 @@ private func place(of url: String) -> String {
         var limits = PeerTransport.Limits()
         limits.fetches = 1
         let transport = try PeerTransport(limits: limits) { _ = reports.post($0) }
-        let address = try SocketAddress.resolve(place(of: server.url))
-        #expect(transport.post(.locate(peer: NodeID(1), place: place(of: server.url), addresses: address)))
+        let address = try SocketAddress.resolve(authority(of: server.url))
+        #expect(
+            transport.post(
+                .setAddresses(peer: NodeID(1), authority: authority(of: server.url), addresses: address)))
         #expect(
             transport.post(.fetch(id: 1, peer: NodeID(1), url: "\(server.url)/never", offset: 0, limit: 10)))
         #expect(

@@ -37,13 +37,13 @@ private func partition(_ partition: Partition) -> Fault {
 
     @Test mutating func `a block concerns one direction, and only as long as it lasts`() throws {
         try table.set(link(until: at(100)) { $0.blocks = true }, at: at(0))
-        #expect(table.decide(from: one, to: two, bytes: 1, at: at(99)) == .drop(isCut: true))
+        #expect(table.decide(from: one, to: two, bytes: 1, at: at(99)) == .drop(isBlocked: true))
         #expect(table.decide(from: two, to: one, bytes: 1, at: at(99)) == .pass)
         #expect(table.decide(from: one, to: three, bytes: 1, at: at(99)) == .pass)
-        #expect(table.cuts(one, two, at: at(99)) && !table.cuts(two, one, at: at(99)))
+        #expect(table.isBlocked(one, two, at: at(99)) && !table.isBlocked(two, one, at: at(99)))
         // An expired fault has no effect, even before it is removed.
         #expect(table.decide(from: one, to: two, bytes: 1, at: at(100)) == .pass)
-        #expect(!table.cuts(one, two, at: at(100)))
+        #expect(!table.isBlocked(one, two, at: at(100)))
         #expect(table.deadline == at(100))
         #expect(table.expire(at: at(99)).isEmpty == true)
         #expect(table.expire(at: at(100)).map(\.id) == ["f"])
@@ -53,11 +53,11 @@ private func partition(_ partition: Partition) -> Fault {
 
     @Test mutating func `a star stands for every node`() throws {
         try table.set(link("in", from: nil, to: two) { $0.blocks = true }, at: at(0))
-        #expect(fates(1, from: three) == [.drop(isCut: true)])
+        #expect(fates(1, from: three) == [.drop(isBlocked: true)])
         #expect(fates(1, from: two, to: three) == [.pass])
         _ = table.heal(nil)
         try table.set(link("out", from: two, to: nil) { $0.blocks = true }, at: at(0))
-        #expect(fates(1, from: two, to: one) == [.drop(isCut: true)])
+        #expect(fates(1, from: two, to: one) == [.drop(isBlocked: true)])
         #expect(fates(1, from: one, to: two) == [.pass])
     }
 
@@ -66,10 +66,10 @@ private func partition(_ partition: Partition) -> Fault {
         try table.set(
             link {
                 $0.drop = drop
-                $0.delay = FaultDelay(least: .milliseconds(1), greatest: .milliseconds(1))
+                $0.delay = FaultDelay(minimum: .milliseconds(1), maximum: .milliseconds(1))
                 $0.seed = 7
             }, at: at(0))
-        let lost = fates(10_000).count { $0 == .drop(isCut: false) }
+        let lost = fates(10_000).count { $0 == .drop(isBlocked: false) }
         #expect(abs(Double(lost) - drop * 10_000) <= 200)
         #expect(table.total.dropped == UInt64(lost) && table.total.seen == 10_000)
         #expect(table.total.delayed == UInt64(10_000 - lost))
@@ -81,7 +81,7 @@ private func partition(_ partition: Partition) -> Fault {
             effect.drop = 0.3
             effect.duplicate = 0.2
             effect.reorder = 0.2
-            effect.delay = FaultDelay(least: .zero, greatest: .milliseconds(50), distribution: .pareto)
+            effect.delay = FaultDelay(minimum: .zero, maximum: .milliseconds(50), distribution: .pareto)
             effect.seed = 42
         }
         try table.set(link(from: nil, to: nil, change), at: at(0))
@@ -89,10 +89,10 @@ private func partition(_ partition: Partition) -> Fault {
         var other = FaultTable()
         try other.set(link("other", from: nil, to: nil, change), at: at(0))
         var beside: [FaultVerdict] = []
-        for place in 0..<500 {
-            _ = other.decide(from: two, to: one, bytes: 1, at: at(place))
-            beside.append(other.decide(from: one, to: two, bytes: 9, at: at(place)))
-            _ = other.decide(from: one, to: three, bytes: 1, at: at(place))
+        for index in 0..<500 {
+            _ = other.decide(from: two, to: one, bytes: 1, at: at(index))
+            beside.append(other.decide(from: one, to: two, bytes: 9, at: at(index)))
+            _ = other.decide(from: one, to: three, bytes: 1, at: at(index))
         }
         #expect(alone == beside)
         #expect(Set(alone.map { "\($0)" }).count > 100)
@@ -102,13 +102,13 @@ private func partition(_ partition: Partition) -> Fault {
     @Test mutating func `a delay is between its bounds, and leaves the order as it is`() throws {
         for distribution in FaultDelay.Distribution.allCases {
             let delay = FaultDelay(
-                least: .milliseconds(20), greatest: .milliseconds(200), distribution: distribution)
+                minimum: .milliseconds(20), maximum: .milliseconds(200), distribution: distribution)
             try table.set(link(until: at(600_000)) { $0.delay = delay }, at: at(0))
             var last = Instant.zero
             var early = 0
-            for place in 0..<1_000 {
+            for index in 0..<1_000 {
                 // Space the messages so that none waits for the previous one.
-                let now = at(place * 300)
+                let now = at(index * 300)
                 guard case .deliver(let after, 1) = table.decide(from: one, to: two, bytes: 1, at: now) else {
                     continue
                 }
@@ -116,8 +116,8 @@ private func partition(_ partition: Partition) -> Fault {
                 if after < .milliseconds(110) { early += 1 }
             }
             #expect((distribution == .pareto ? 900...1_000 : 150...600).contains(early), "\(distribution)")
-            for place in 0..<1_000 {
-                let now = at(300_000 + place)
+            for index in 0..<1_000 {
+                let now = at(300_000 + index)
                 guard case .deliver(let after, 1) = table.decide(from: one, to: two, bytes: 1, at: now) else {
                     continue
                 }
@@ -151,16 +151,18 @@ private func partition(_ partition: Partition) -> Fault {
 
     @Test mutating func `a message that any fault loses is lost, and delays add up`() throws {
         try table.set(
-            link("a") { $0.delay = FaultDelay(least: .milliseconds(5), greatest: .milliseconds(5)) },
+            link("a") { $0.delay = FaultDelay(minimum: .milliseconds(5), maximum: .milliseconds(5)) },
             at: at(0))
         try table.set(
-            link("b", to: nil) { $0.delay = FaultDelay(least: .milliseconds(7), greatest: .milliseconds(7)) },
+            link("b", to: nil) {
+                $0.delay = FaultDelay(minimum: .milliseconds(7), maximum: .milliseconds(7))
+            },
             at: at(0))
         #expect(fates(1) == [.deliver(after: .milliseconds(12), copies: 1)])
         try table.set(link("c") { $0.drop = 1 }, at: at(0))
-        #expect(fates(1) == [.drop(isCut: false)])
+        #expect(fates(1) == [.drop(isBlocked: false)])
         try table.set(link("d") { $0.blocks = true }, at: at(0))
-        #expect(fates(1) == [.drop(isCut: true)])
+        #expect(fates(1) == [.drop(isBlocked: true)])
     }
 
     @Test mutating func `a partition cuts between groups, both ways, but not at the bridge`() throws {
@@ -169,23 +171,25 @@ private func partition(_ partition: Partition) -> Fault {
         let all = [one, two, three, four]
         var cut: [String] = []
         for from in all {
-            for to in all where from != to && table.cuts(from, to, at: at(1)) { cut.append("\(from)\(to)") }
+            for to in all where from != to && table.isBlocked(from, to, at: at(1)) {
+                cut.append("\(from)\(to)")
+            }
         }
         #expect(cut == ["12", "13", "21", "31"])
         try table.set(partition(.oneWay(from: [one], to: [two, three])), at: at(0))
-        #expect(table.cuts(one, two, at: at(1)) && table.cuts(one, three, at: at(1)))
-        #expect(!table.cuts(two, one, at: at(1)) && !table.cuts(three, one, at: at(1)))
+        #expect(table.isBlocked(one, two, at: at(1)) && table.isBlocked(one, three, at: at(1)))
+        #expect(!table.isBlocked(two, one, at: at(1)) && !table.isBlocked(three, one, at: at(1)))
         #expect(table.count == 1)
     }
 
     @Test mutating func `a pause concerns no link`() throws {
         try table.set(Fault(id: "z", kind: .pause(one), expires: at(5_000)), at: at(0))
         #expect(fates(1) == [.pass])
-        #expect(!table.cuts(one, two, at: at(1)))
+        #expect(!table.isBlocked(one, two, at: at(1)))
     }
 
     @Test mutating func `a disk is as slow as the worst fault says, until that ends`() throws {
-        let (short, long) = (Instant.Span.milliseconds(50), Instant.Span.milliseconds(200))
+        let (short, long) = (Instant.TimeAmount.milliseconds(50), Instant.TimeAmount.milliseconds(200))
         try table.set(Fault(id: "a", kind: .slowDisk(one, short), expires: at(5_000)), at: at(0))
         try table.set(Fault(id: "b", kind: .slowDisk(one, long), expires: at(1_000)), at: at(0))
         #expect(table.diskDelay(of: one, at: at(999)) == long)
@@ -193,29 +197,31 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.diskDelay(of: two, at: at(1)) == .zero)
         #expect(fates(1) == [.pass])
         let endless = Fault(id: "c", kind: .slowDisk(one, .seconds(11)), expires: at(1))
-        #expect(refusal(endless) == .unsound)
+        #expect(rejection(endless) == .unsound)
     }
 
     @Test mutating func `there is a limit to how many, and to how long`() throws {
-        for number in 0..<FaultTable.most { try table.set(link("\(number)") { $0.drop = 0.1 }, at: at(0)) }
-        #expect(refusal(link("more") { $0.drop = 0.1 }) == .tooMany)
+        for number in 0..<FaultTable.maxFaults {
+            try table.set(link("\(number)") { $0.drop = 0.1 }, at: at(0))
+        }
+        #expect(rejection(link("more") { $0.drop = 0.1 }) == .tooMany)
         // Replacing a fault with the same ID does not increase the count.
-        #expect(refusal(link("7") { $0.drop = 0.2 }) == nil)
+        #expect(rejection(link("7") { $0.drop = 0.2 }) == nil)
         #expect(table.heal("7").count == 1)
-        #expect(refusal(link("more") { $0.drop = 0.1 }) == nil)
+        #expect(rejection(link("more") { $0.drop = 0.1 }) == nil)
         _ = table.heal(nil)
-        #expect(refusal(link(until: at(600_001)) { $0.drop = 0.1 }) == .unsound)
-        #expect(refusal(link(until: at(600_000)) { $0.drop = 0.1 }) == nil)
-        #expect(refusal(link(until: at(0)) { $0.drop = 0.1 }) == .unsound)
-        #expect(refusal(link { _ in }) == .unsound)
-        #expect(refusal(link { $0.drop = 1.1 }) == .unsound)
-        #expect(refusal(link { $0.reorder = .nan }) == .unsound)
-        #expect(refusal(Fault(id: "z", kind: .pause(one), expires: at(60_001))) == .unsound)
-        let many = (1...UInt64(Partition.most)).map { NodeID($0) }
-        #expect(refusal(partition(.oneWay(from: many, to: [one]))) == .unsound)
+        #expect(rejection(link(until: at(600_001)) { $0.drop = 0.1 }) == .unsound)
+        #expect(rejection(link(until: at(600_000)) { $0.drop = 0.1 }) == nil)
+        #expect(rejection(link(until: at(0)) { $0.drop = 0.1 }) == .unsound)
+        #expect(rejection(link { _ in }) == .unsound)
+        #expect(rejection(link { $0.drop = 1.1 }) == .unsound)
+        #expect(rejection(link { $0.reorder = .nan }) == .unsound)
+        #expect(rejection(Fault(id: "z", kind: .pause(one), expires: at(60_001))) == .unsound)
+        let many = (1...UInt64(Partition.maxNodes)).map { NodeID($0) }
+        #expect(rejection(partition(.oneWay(from: many, to: [one]))) == .unsound)
     }
 
-    private mutating func refusal(_ fault: Fault) -> FaultError? {
+    private mutating func rejection(_ fault: Fault) -> FaultError? {
         do throws(FaultError) {
             try table.set(fault, at: at(0))
             return nil
@@ -235,20 +241,20 @@ private func partition(_ partition: Partition) -> Fault {
 
     @Test mutating func `what came over a cut way is counted with the fault that cuts it`() throws {
         try table.set(link { $0.blocks = true }, at: at(0))
-        table.noteCut(one, two, at: at(1))
-        table.noteCut(two, one, at: at(1))
+        table.recordBlocked(one, two, at: at(1))
+        table.recordBlocked(two, one, at: at(1))
         #expect(table.total.blocked == 1 && table.faults.first?.hits.blocked == 1)
-        table.noteOverflow()
+        table.recordOverflow()
         #expect(table.total.byKind.map(\.count) == [0, 1, 0, 0, 0, 1])
     }
 }
 
 @Suite struct DelayLineTests {
     @Test func `elements come out when they are due, the earliest first`() {
-        var line = DelayLine<Int>()
+        var line = DelayQueue<Int>()
         #expect(line.deadline == .never)
         for (number, due) in [(1, 30), (2, 10), (3, 20)] {
-            #expect(line.hold(number, bytes: 10, until: at(due)) == true)
+            #expect(line.enqueue(number, bytes: 10, until: at(due)) == true)
         }
         #expect(line.deadline == at(10) && line.count == 3 && line.bytes == 30)
         #expect(line.next(at: at(9)) == nil)
@@ -260,18 +266,18 @@ private func partition(_ partition: Partition) -> Fault {
     }
 
     @Test func `there is room for so many elements and so many bytes`() {
-        var line = DelayLine<Int>(most: 2, bytes: 100)
-        #expect(line.hold(1, bytes: 60, until: at(1)) == true)
-        #expect(line.hold(2, bytes: 41, until: at(1)) == false)
-        #expect(line.hold(3, bytes: 40, until: at(1)) == true)
-        #expect(line.hold(4, bytes: 0, until: at(1)) == false)
+        var line = DelayQueue<Int>(maxCount: 2, bytes: 100)
+        #expect(line.enqueue(1, bytes: 60, until: at(1)) == true)
+        #expect(line.enqueue(2, bytes: 41, until: at(1)) == false)
+        #expect(line.enqueue(3, bytes: 40, until: at(1)) == true)
+        #expect(line.enqueue(4, bytes: 0, until: at(1)) == false)
         _ = line.next(at: at(1))
-        #expect(line.hold(5, bytes: 0, until: at(1)) == true)
+        #expect(line.enqueue(5, bytes: 0, until: at(1)) == true)
     }
 }
 
 @Suite struct FaultOrderTests {
-    private static let actions: [FaultOrder.Action] = {
+    private static let actions: [FaultCommand.Action] = {
         var effect = LinkEffect()
         effect.drop = 0.25
         effect.duplicate = 0.5
@@ -280,7 +286,7 @@ private func partition(_ partition: Partition) -> Fault {
         effect.seed = .max
         var slow = LinkEffect()
         slow.delay = FaultDelay(
-            least: .milliseconds(20), greatest: .milliseconds(200), distribution: .pareto)
+            minimum: .milliseconds(20), maximum: .milliseconds(200), distribution: .pareto)
         return [
             .heal(id: nil), .heal(id: "n1-7"),
             .set(id: "n1-1", .link(from: one, to: nil, effect), ttl: .seconds(60)),
@@ -294,31 +300,31 @@ private func partition(_ partition: Partition) -> Fault {
         ]
     }()
 
-    private func order(_ action: FaultOrder.Action) -> FaultOrder {
-        FaultOrder(cluster: ClusterID(0xfeed), from: one, to: two, action: action)
+    private func order(_ action: FaultCommand.Action) -> FaultCommand {
+        FaultCommand(cluster: ClusterID(0xfeed), from: one, to: two, action: action)
     }
 
-    @Test(arguments: actions.indices) func `arrives as it was sent`(place: Int) throws {
-        let order = order(Self.actions[place])
-        #expect(try FaultOrder(decoding: order.encode()) == order)
+    @Test(arguments: actions.indices) func `arrives as it was sent`(place index: Int) throws {
+        let order = order(Self.actions[index])
+        #expect(try FaultCommand(decoding: order.encode()) == order)
     }
 
     @Test(arguments: actions.indices) func `is refused if a bit of it is wrong, or its end is missing`(
-        place: Int
+        place index: Int
     ) {
-        let bytes = order(Self.actions[place]).encode()
+        let bytes = order(Self.actions[index]).encode()
         for length in bytes.indices {
-            #expect(throws: ByteReaderError.self) { try FaultOrder(decoding: Array(bytes[..<length])) }
+            #expect(throws: ByteReaderError.self) { try FaultCommand(decoding: Array(bytes[..<length])) }
         }
         for position in bytes.indices {
             var damaged = bytes
             damaged[position] ^= 1 << UInt8(position % 8)
-            #expect(throws: ByteReaderError.self) { try FaultOrder(decoding: damaged) }
+            #expect(throws: ByteReaderError.self) { try FaultCommand(decoding: damaged) }
         }
     }
 
     @Test func `forged content with a sound checksum never stops the process`() {
-        var random = SeededGenerator(seed: 11)
+        var random = SeededRandom(seed: 11)
         for round in 0..<20_000 {
             var bytes = Array(order(Self.actions[round % Self.actions.count]).encode().dropLast(4))
             for _ in 0...random.next(below: 3) {
@@ -327,7 +333,7 @@ private func partition(_ partition: Partition) -> Fault {
             }
             var writer = ByteWriter(continuing: bytes)
             writer.fixed(CRC32C.checksum(bytes))
-            guard let order = try? FaultOrder(decoding: writer.bytes) else { continue }
+            guard let order = try? FaultCommand(decoding: writer.bytes) else { continue }
             guard case .set(let id, let kind, let ttl) = order.action else { continue }
             var table = FaultTable()
             _ = try? table.set(Fault(id: id, kind: kind, expires: at(0) + ttl), at: at(0))

@@ -5,8 +5,8 @@ import Testing
 
 /// Checks that event dissemination matches its specification.
 @Suite struct `Specification of events` {
-    private var node: Events
-    private var random: SeededGenerator
+    private var node: EventGossip
+    private var random: SeededRandom
     private var now = Instant.zero
     private var ids: [EventID]
     private var steps: Set<String> = []
@@ -16,16 +16,17 @@ import Testing
 
     private init(seed: UInt64) {
         var options = EventOptions()
-        (options.mostEvents, options.pushes) = (8, 2)
-        random = SeededGenerator(seed: seed)
-        node = Events(
-            own: NodeID(1), process: 5, peers: [NodeID(2), NodeID(3)], options: options, seed: seed, at: .zero
+        (options.maxEvents, options.pushes) = (8, 2)
+        random = SeededRandom(seed: seed)
+        node = EventGossip(
+            localID: NodeID(1), process: 5, peers: [NodeID(2), NodeID(3)], options: options, seed: seed,
+            at: .zero
         )
         ids = (1...440).map { EventID(origin: NodeID(2), process: 5, counter: $0) }
     }
 
     /// Records each event's state transition since the last call.
-    private mutating func look() {
+    private mutating func recordTransitions() {
         for id in ids {
             let (before, after) = (known[id] ?? .unknown, node.state(of: id))
             if before != after { steps.insert("\(before) -> \(after)") }
@@ -34,7 +35,7 @@ import Testing
     }
 
     private mutating func turn() throws {
-        var effects: [Events.Effect] = []
+        var effects: [EventGossip.Effect] = []
         switch random.next(below: 8) {
         case 0:
             let id = try? node.publish(
@@ -43,11 +44,11 @@ import Testing
         case 1, 2, 3, 4:
             // Send multi-fragment events first, so that some are incomplete. Later ones leave gaps.
             let counter = 1 + random.next(below: min(120, 20 + UInt64(now.nanoseconds / 200_000_000)))
-            let length = counter % 3 == 0 ? 2 * EventOptions.partSize : 4
+            let length = counter % 3 == 0 ? 2 * EventOptions.fragmentSize : 4
             let part = length > 4 ? Int(random.next(below: 2)) : 0
-            let count = length > 4 ? EventOptions.partSize : 4
+            let count = length > 4 ? EventOptions.fragmentSize : 4
             let message = EventMessage.part(
-                EventPart(
+                EventFragment(
                     id: EventID(origin: NodeID(2), process: 5, counter: counter), topic: "t",
                     ttl: .seconds(4), age: .zero, hops: 1, length: length, part: part,
                     bytes: [UInt8](repeating: 7, count: count)[...]))
@@ -56,7 +57,7 @@ import Testing
             now = max(now, node.deadline)
             node.wake(at: now, into: &effects)
         }
-        look()
+        recordTransitions()
     }
 
     @Test func `every stated step is taken, and none that is not stated`() throws {
@@ -67,13 +68,13 @@ import Testing
             for _ in 0..<400 { try run.turn() }
             // Create more gaps than can be tracked.
             for counter in stride(from: 160, through: 439, by: 2) as StrideThrough<UInt64> {
-                var effects: [Events.Effect] = []
-                let part = EventPart(
+                var effects: [EventGossip.Effect] = []
+                let part = EventFragment(
                     id: EventID(origin: NodeID(2), process: 5, counter: counter), topic: "t",
                     ttl: .seconds(4), age: .zero, hops: 1, length: 1, part: 0, bytes: [1])
                 run.node.receive(
                     EventMessage.part(part).encode()[...], from: NodeID(2), at: run.now, into: &effects)
-                run.look()
+                run.recordTransitions()
             }
             seen.formUnion(run.steps)
         }

@@ -28,8 +28,8 @@ struct Measurements {
             network.run(for: .seconds(20))
             network.crash(1)
             let crashed = network.now
-            let took = network.run(atMost: .seconds(120)) { network.allBelieve(.dead, of: 1) }
-            known.append(Double(took?.milliseconds ?? 120_000) / 1000)
+            let elapsed = network.run(atMost: .seconds(120)) { network.allBelieve(.dead, of: 1) }
+            known.append(Double(elapsed?.milliseconds ?? 120_000) / 1000)
             let first = network.transitions.first { $0.what.at > crashed && $0.what.member == NodeID(2) }
             suspected.append(Double(((first?.what.at ?? network.now) - crashed).milliseconds) / 1000)
         }
@@ -97,11 +97,11 @@ struct Measurements {
         for seed in 1...5 as ClosedRange<UInt64> {
             let network = SimulatedNetwork(count, seed: seed)
             network.run(for: .seconds(10))
-            network.isCut = { SimulatedNetwork.place($0) % 2 != SimulatedNetwork.place($1) % 2 }
+            network.isCut = { SimulatedNetwork.index($0) % 2 != SimulatedNetwork.index($1) % 2 }
             network.run(for: .seconds(120))
             network.isCut = { _, _ in false }
-            let took = network.run(atMost: .seconds(600)) { network.isWhole }
-            times.append(Double(took?.milliseconds ?? 600_000) / 1000)
+            let elapsed = network.run(atMost: .seconds(600)) { network.isConverged }
+            times.append(Double(elapsed?.milliseconds ?? 600_000) / 1000)
         }
         print("healing n=\(count): \(spread(times)) s")
     }

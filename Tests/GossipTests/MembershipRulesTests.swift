@@ -10,13 +10,13 @@ import Testing
     private struct Single {
         var node: Membership
         var now = Instant.zero
-        var sent: [(to: NodeID, message: MembershipMessage, rumours: [Rumour])] = []
+        var sent: [(to: NodeID, message: MembershipMessage, rumours: [GossipUpdate])] = []
         var transitions: [MemberTransition] = []
         var longest = 0
 
         init(peers: Int = 4, options: MembershipOptions = MembershipOptions()) {
             node = Membership(
-                own: NodeID(1), process: 10, peers: (2..<(2 + peers)).map { NodeID(UInt64($0)) },
+                localID: NodeID(1), process: 10, peers: (2..<(2 + peers)).map { NodeID(UInt64($0)) },
                 options: options, seed: 7, at: .zero)
         }
 
@@ -28,15 +28,18 @@ import Testing
                     longest = max(longest, payload.count)
                     var reader = ByteReader(payload)
                     guard let message = try? MembershipMessage(from: &reader) else { continue }
-                    var rumours: [Rumour] = []
-                    while !reader.isAtEnd, let rumour = try? Rumour(from: &reader) { rumours.append(rumour) }
-                    sent.append((to, message, rumours))
+                    var updates: [GossipUpdate] = []
+                    while !reader.isAtEnd, let update = try? GossipUpdate(from: &reader) {
+                        updates.append(update)
+                    }
+                    sent.append((to, message, updates))
                 }
             }
         }
 
         mutating func receive(
-            _ body: MembershipMessage.Body, from: UInt64, _ rumours: [Rumour] = [], process: UInt64 = 10,
+            _ body: MembershipMessage.Body, from: UInt64, _ updates: [GossipUpdate] = [],
+            process: UInt64 = 10,
             refutation: UInt32 = 0, paused: UInt64 = 0
         ) {
             var writer = ByteWriter()
@@ -44,7 +47,7 @@ import Testing
                 body: body, incarnation: Incarnation(process: process, refutation: refutation),
                 isLeaving: false, health: 0, paused: paused
             ).encode(into: &writer)
-            for rumour in rumours { rumour.encode(into: &writer) }
+            for update in updates { update.encode(into: &writer) }
             receive(raw: writer.bytes, from: from)
         }
 
@@ -72,65 +75,65 @@ import Testing
         }
     }
 
-    private func rumour(
+    private func update(
         _ member: NodeID, _ state: MemberState, process: UInt64 = 10, _ refutation: UInt32 = 0,
         by source: UInt64 = 3
-    ) -> Rumour {
-        Rumour(
+    ) -> GossipUpdate {
+        GossipUpdate(
             member: member, state: state, incarnation: Incarnation(process: process, refutation: refutation),
             source: NodeID(source))
     }
 
     @Test func `who is suspected objects with a greater incarnation`() throws {
         var single = Single()
-        single.receive(.ping(1), from: 2, [rumour(one, .suspect, 4)])
+        single.receive(.ping(1), from: 2, [update(one, .suspect, 4)])
         #expect(single.node.incarnation == Incarnation(process: 10, refutation: 5))
-        let answer = try #require(single.sent.last)
-        #expect(answer.message.body == .ack(1, one))
-        #expect(answer.rumours.first == rumour(one, .alive, 5, by: 1))
+        let response = try #require(single.sent.last)
+        #expect(response.message.body == .ack(1, one))
+        #expect(response.rumours.first == update(one, .alive, 5, by: 1))
         #expect(
             single.transitions.contains {
-                $0.member == one && $0.cause == .objected(to: .suspect, source: three)
+                $0.member == one && $0.cause == .selfRefuted(to: .suspect, source: three)
             })
         // An update about an earlier incarnation needs no refutation.
-        single.receive(.tell, from: 2, [rumour(one, .dead, 4)])
-        #expect(single.node.counters.objections == 1)
+        single.receive(.gossip, from: 2, [update(one, .dead, 4)])
+        #expect(single.node.counters.selfRefutations == 1)
     }
 
     @Test func `an earlier process's greater number is objected to as well`() {
         var single = Single()
-        single.receive(.tell, from: 2, [rumour(one, .dead, process: 99, 3)])
+        single.receive(.gossip, from: 2, [update(one, .dead, process: 99, 3)])
         #expect(single.node.incarnation == Incarnation(process: 99, refutation: 4))
     }
 
     @Test func `rumours of older incarnations change nothing`() {
         var single = Single()
-        single.receive(.tell, from: 2, refutation: 5)
-        for state in MemberState.allCases { single.receive(.tell, from: 3, [rumour(two, state, 4)]) }
+        single.receive(.gossip, from: 2, refutation: 5)
+        for state in MemberState.allCases { single.receive(.gossip, from: 3, [update(two, state, 4)]) }
         #expect(single.node.state(of: two) == .alive)
-        single.receive(.tell, from: 3, [rumour(two, .suspect, 5)])
+        single.receive(.gossip, from: 3, [update(two, .suspect, 5)])
         #expect(single.node.state(of: two) == .suspect)
-        single.receive(.tell, from: 3, [rumour(two, .alive, 5)])
+        single.receive(.gossip, from: 3, [update(two, .alive, 5)])
         #expect(single.node.state(of: two) == .suspect, "the same incarnation refutes nothing")
-        single.receive(.tell, from: 3, [rumour(two, .alive, 6)])
+        single.receive(.gossip, from: 3, [update(two, .alive, 6)])
         #expect(single.node.state(of: two) == .alive)
-        single.receive(.tell, from: 3, [rumour(two, .dead, process: 9, 99)])
+        single.receive(.gossip, from: 3, [update(two, .dead, process: 9, 99)])
         #expect(single.node.state(of: two) == .alive)
     }
 
     @Test func `the order in which rumours come does not matter`() {
-        let rumours = [
-            rumour(two, .alive, 1), rumour(two, .suspect, 1), rumour(two, .dead, 1), rumour(two, .alive, 2),
-            rumour(two, .suspect, 2),
+        let updates = [
+            update(two, .alive, 1), update(two, .suspect, 1), update(two, .dead, 1), update(two, .alive, 2),
+            update(two, .suspect, 2),
         ]
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         for _ in 0..<50 {
-            var shuffled = rumours
-            for last in stride(from: rumours.count - 1, to: 0, by: -1) {
+            var shuffled = updates
+            for last in stride(from: updates.count - 1, to: 0, by: -1) {
                 shuffled.swapAt(last, Int(random.next(below: UInt64(last + 1))))
             }
             var single = Single()
-            for rumour in shuffled { single.receive(.tell, from: 3, [rumour]) }
+            for update in shuffled { single.receive(.gossip, from: 3, [update]) }
             #expect(single.node.state(of: two) == .suspect)
             #expect(single.node.view(at: single.now).members[0].incarnation.refutation == 2)
         }
@@ -138,18 +141,18 @@ import Testing
 
     @Test func `who says in an answer that this node is dead hears at once that it is not`() throws {
         var single = Single()
-        single.receive(.ack(9, two), from: 2, [rumour(one, .dead)])
-        let answer = try #require(single.sent.last)
-        #expect(answer.to == two && answer.message.body == .tell)
-        #expect(answer.rumours.first == rumour(one, .alive, 1, by: 1))
-        single.receive(.ack(9, two), from: 2, [rumour(one, .dead)])
+        single.receive(.ack(9, two), from: 2, [update(one, .dead)])
+        let response = try #require(single.sent.last)
+        #expect(response.to == two && response.message.body == .gossip)
+        #expect(response.rumours.first == update(one, .alive, 1, by: 1))
+        single.receive(.ack(9, two), from: 2, [update(one, .dead)])
         #expect(single.sent.count == 1, "once is enough")
     }
 
     @Test func `a suspect is asked four times before the verdict`() throws {
         var single = Single(peers: 7)
-        single.receive(.tell, from: 3, [rumour(two, .suspect)])
-        for _ in 0..<200 where single.node.counters.lastCalls == 0 {
+        single.receive(.gossip, from: 3, [update(two, .suspect)])
+        for _ in 0..<200 where single.node.counters.finalPings == 0 {
             single.run(until: single.now + .milliseconds(50))
         }
         single.sent.removeAll()
@@ -157,7 +160,7 @@ import Testing
             single.run(until: single.now + .milliseconds(50))
         }
         #expect(single.node.state(of: two) == .dead)
-        #expect(single.node.counters.lastCalls == 4)
+        #expect(single.node.counters.finalPings == 4)
         let calls = single.sent.filter { $0.to == two && $0.message.body.isPing }
         #expect(calls.count >= 3 && calls.allSatisfy { $0.rumours.first?.state == .suspect })
     }
@@ -166,7 +169,7 @@ import Testing
         func death(_ confirmations: Int) throws -> Int64 {
             var single = Single(peers: 7)
             for source in 3..<(4 + UInt64(confirmations)) {
-                single.receive(.tell, from: source, [rumour(two, .suspect, by: source)])
+                single.receive(.gossip, from: source, [update(two, .suspect, by: source)])
             }
             // Node 2 is silent, and the others respond.
             for _ in 0..<200 where single.node.state(of: two) == .suspect {
@@ -191,7 +194,7 @@ import Testing
 
     @Test func `a node that wakes late gives suspects their time again, and says how long it slept`() throws {
         var single = Single(peers: 7)
-        single.receive(.tell, from: 3, [rumour(two, .suspect)])
+        single.receive(.gossip, from: 3, [update(two, .suspect)])
         let slept = single.node.deadline
         single.now = slept + .seconds(20)
         var effects: [Membership.Effect] = []
@@ -206,28 +209,28 @@ import Testing
 
     @Test func `a rumour is passed on three times log2 of n, and no more`() {
         var single = Single(peers: 7)
-        single.receive(.tell, from: 2, [rumour(three, .alive, 1)])
+        single.receive(.gossip, from: 2, [update(three, .alive, 1)])
         for number in 0..<50 as Range<UInt32> { single.receive(.ping(number), from: 4) }
         let copies = single.sent.count { $0.rumours.contains { $0.member == three } }
         #expect(copies == 9)
-        #expect(single.node.rumours.count == 0)
+        #expect(single.node.updates.count == 0)
     }
 
     @Test func `a datagram carries as many rumours as fit, and the next ones carry the others`() {
         var single = Single(peers: 400)
         for member in 3..<400 as Range<UInt64> {
-            single.receive(.tell, from: 2, [rumour(NodeID(member), .dead, process: 1 << 60, 1)])
+            single.receive(.gossip, from: 2, [update(NodeID(member), .dead, process: 1 << 60, 1)])
         }
         for number in 0..<8 as Range<UInt32> { single.receive(.ping(number), from: 2) }
-        #expect(single.longest <= MembershipOptions.longestPayload && single.longest > 1_150)
+        #expect(single.longest <= MembershipOptions.maxPayloadBytes && single.longest > 1_150)
         #expect(Set(single.sent.flatMap(\.rumours).map(\.member)).count >= 397)
     }
 
     @Test func `who is suspect hears so first in every datagram that goes to it`() throws {
         var single = Single()
-        single.receive(.tell, from: 3, [rumour(two, .suspect)])
+        single.receive(.gossip, from: 3, [update(two, .suspect)])
         for number in 0..<60 as Range<UInt32> { single.receive(.ping(number), from: 2) }
-        #expect(single.sent.allSatisfy { $0.rumours.first == rumour(two, .suspect) })
+        #expect(single.sent.allSatisfy { $0.rumours.first == update(two, .suspect) })
         #expect(single.sent.count == 60)
     }
 
@@ -285,7 +288,8 @@ import Testing
         single.receive(.ack(number, three), from: 3)
         #expect(single.sent.last?.message.body == .ack(77, three) && single.sent.last?.to == two)
         for number in 0..<200 { single.receive(.pingRequest(UInt32(number), three), from: 2) }
-        #expect(single.node.counters.helpsRefused == 200 - UInt64(MembershipOptions.mostHelped))
+        #expect(
+            single.node.counters.pingRequestsRejected == 200 - UInt64(MembershipOptions.maxIndirectProbes))
         single.receive(.pingRequest(5, NodeID(99)), from: 2)
         #expect(single.node.counters.unknownMembers == 1)
     }
@@ -315,10 +319,10 @@ import Testing
         #expect(single.node.remove(NodeID(9)) == false)
         single.receive(.ping(1), from: 9)
         #expect(single.node.counters.unknownSenders == 1)
-        single.receive(.tell, from: 2, [rumour(NodeID(9), .dead)])
+        single.receive(.gossip, from: 2, [update(NodeID(9), .dead)])
         #expect(single.node.counters.unknownMembers == 1 && single.node.state(of: NodeID(9)) == nil)
         for number in 10..<5_000 { _ = single.node.add(NodeID(UInt64(number)), at: .zero) }
-        #expect(single.node.view(at: .zero).members.count == MembershipOptions.mostMembers)
+        #expect(single.node.view(at: .zero).members.count == MembershipOptions.maxMembers)
     }
 
     // MARK: Encoding
@@ -329,7 +333,7 @@ import Testing
             body: .ack(0x0403_0201, NodeID(5)), incarnation: Incarnation(process: 300, refutation: 2),
             isLeaving: false, health: 3, paused: 130
         ).encode(into: &writer)
-        rumour(two, .suspect, 1).encode(into: &writer)
+        update(two, .suspect, 1).encode(into: &writer)
         #expect(writer.bytes == [3, 0xac, 2, 2, 0, 3, 0x82, 1, 1, 2, 3, 4, 5, 2, 1, 10, 1, 3])
     }
 
@@ -340,7 +344,7 @@ import Testing
             paused: 0
         ).encode(into: &writer)
         let bodyEnd = writer.count
-        rumour(four, .dead, 1).encode(into: &writer)
+        update(four, .dead, 1).encode(into: &writer)
         let whole = writer.bytes
         for end in 0..<whole.count where end != bodyEnd {
             var single = Single()
@@ -349,7 +353,7 @@ import Testing
             #expect(single.node.state(of: four) == .alive)
         }
         var single = Single()
-        let last = rumour(four, .dead, .max)
+        let last = update(four, .dead, .max)
         single.receive(.ping(1), from: 2, [last])
         single.receive(raw: whole + [UInt8](repeating: 0, count: 1_200), from: 2)
         single.receive(raw: [9] + whole.dropFirst(), from: 2)
@@ -359,7 +363,7 @@ import Testing
     }
 
     @Test func `no bytes stop the process`() {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededRandom(seed: 5)
         var single = Single()
         var writer = ByteWriter()
         MembershipMessage(
@@ -367,7 +371,7 @@ import Testing
             paused: 0
         ).encode(into: &writer)
         for member in 1...4 as ClosedRange<UInt64> {
-            rumour(NodeID(member), .suspect, 1).encode(into: &writer)
+            update(NodeID(member), .suspect, 1).encode(into: &writer)
         }
         for _ in 0..<20_000 {
             var bytes = writer.bytes

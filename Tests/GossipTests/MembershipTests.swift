@@ -7,14 +7,14 @@ import Testing
 @Suite struct MembershipTests {
     @Test(arguments: [(3, 20), (5, 20), (24, 3)])
     func `a crash is known to all within three periods times log2 of n`(count: Int, runs: Int) {
-        let limit = Instant.Span.milliseconds(Int(3_000 * binaryLogarithm(Double(count))))
+        let limit = Instant.TimeAmount.milliseconds(Int(3_000 * binaryLogarithm(Double(count))))
         for seed in 1...UInt64(runs) {
             let network = SimulatedNetwork(count, seed: seed)
             network.run(for: .seconds(10))
-            #expect(network.isWhole && network.transitions.count == count * (count - 1))
+            #expect(network.isConverged && network.transitions.count == count * (count - 1))
             network.crash(1)
-            let took = network.run(atMost: .seconds(60)) { network.allBelieve(.dead, of: 1) }
-            #expect(took.map { $0 <= limit } == true, "seed \(seed) took \(String(describing: took))")
+            let elapsed = network.run(atMost: .seconds(60)) { network.allBelieve(.dead, of: 1) }
+            #expect(elapsed.map { $0 <= limit } == true, "seed \(seed) took \(String(describing: elapsed))")
         }
     }
 
@@ -22,7 +22,7 @@ import Testing
         let network = SimulatedNetwork(12, seed: 1)
         (network.loss, network.duplication, network.reordering) = (0.05, 0.1, 0.2)
         network.run(for: .seconds(300))
-        #expect(network.isWhole)
+        #expect(network.isConverged)
         #expect(network.verdicts == 0)
         #expect(network.nodes.allSatisfy { $0.membership.counters.malformed == 0 })
         #expect(network.nodes.contains { $0.membership.counters.indirectAcks > 0 })
@@ -32,11 +32,11 @@ import Testing
         let network = SimulatedNetwork(8, seed: 3)
         network.loss = 0.35
         network.run(for: .seconds(300))
-        let objections = network.nodes.reduce(0) { $0 + $1.membership.counters.objections }
+        let objections = network.nodes.reduce(0) { $0 + $1.membership.counters.selfRefutations }
         #expect(objections > 0)
         network.loss = 0
         network.run(for: .seconds(60))
-        #expect(network.isWhole)
+        #expect(network.isConverged)
         let refuted = network.nodes.reduce(0) { $0 + $1.membership.counters.suspicionsRefuted }
         #expect(refuted > 0)
     }
@@ -63,8 +63,8 @@ import Testing
         network.run(for: .seconds(30))
         #expect(network.allBelieve(.dead, of: 2))
         network.restart(2)
-        let took = network.run(atMost: .seconds(10)) { network.isWhole }
-        #expect(took != nil)
+        let elapsed = network.run(atMost: .seconds(10)) { network.isConverged }
+        #expect(elapsed != nil)
         #expect(network.view(of: 2, at: 0)?.incarnation.process == 2)
         let last = network.transitions.last { $0.what.member == NodeID(3) && $0.observer == NodeID(1) }
         if case .restarted = last?.what.cause {} else { Issue.record("\(String(describing: last))") }
@@ -83,7 +83,7 @@ import Testing
                 $0.what.member == NodeID(4) && $0.what.to > .alive && $0.what.to < .left
             })
         network.restart(3)
-        #expect(network.run(atMost: .seconds(10)) { network.isWhole } != nil)
+        #expect(network.run(atMost: .seconds(10)) { network.isConverged } != nil)
     }
 
     @Test(arguments: [4, 10]) func `halves that were apart see each other again`(count: Int) {
@@ -94,7 +94,7 @@ import Testing
         #expect(network.state(of: 1, at: 0) == .dead && network.state(of: 0, at: 1) == .dead)
         #expect(network.state(of: 2, at: 0) == .alive)
         network.isCut = { _, _ in false }
-        #expect(network.run(atMost: .seconds(60)) { network.isWhole } != nil)
+        #expect(network.run(atMost: .seconds(60)) { network.isConverged } != nil)
     }
 
     @Test func `a node that stood still blames nobody, and tells of it`() throws {
@@ -105,10 +105,10 @@ import Testing
             network.run(for: .seconds(19))
             #expect((1..<5).allSatisfy { network.state(of: 0, at: $0) == .dead })
             let silent = try #require(network.view(of: 0, at: 1))
-            #expect(silent.diagnosis == .silent && silent.reach == .none && silent.paused == nil)
+            #expect(silent.diagnosis == .silent && silent.reachability == .none && silent.paused == nil)
             let before = network.transitions.count
             network.run(for: .seconds(8))
-            #expect(network.isWhole)
+            #expect(network.isConverged)
             #expect(
                 !network.transitions[before...].contains {
                     $0.observer == NodeID(1) && $0.what.member != NodeID(1)
@@ -131,7 +131,7 @@ import Testing
         network.isCut = { _, _ in false }
         network.pause(0, for: .seconds(30))
         network.run(for: .seconds(40))
-        #expect(network.isWhole)
+        #expect(network.isConverged)
         let verdicts = network.transitions.filter {
             if case .suspicionExpired = $0.what.cause { return $0.observer == NodeID(1) }
             return false
@@ -154,18 +154,18 @@ import Testing
             try #require(network.view(of: member, at: observer))
         }
         let to = try look(1, 0)
-        #expect(to.reach == .indirect && to.diagnosis == .onewayTo && to.state == .alive)
-        #expect(try #require(to.heardThrough) > network.now - .seconds(20))
+        #expect(to.reachability == .indirect && to.diagnosis == .onewayTo && to.state == .alive)
+        #expect(try #require(to.lastIndirectAck) > network.now - .seconds(20))
         let from = try look(0, 1)
-        #expect(from.reach == .indirect && from.diagnosis == .onewayFrom && from.state == .alive)
+        #expect(from.reachability == .indirect && from.diagnosis == .onewayFrom && from.state == .alive)
         #expect(try look(3, 2).diagnosis == .onewayFrom)
         #expect(try look(2, 3).diagnosis == .onewayFrom)
         let crashed = try look(5, 0)
-        #expect(crashed.reach == .none && crashed.diagnosis == .silent && crashed.state == .dead)
+        #expect(crashed.reachability == .none && crashed.diagnosis == .silent && crashed.state == .dead)
         #expect(!crashed.suspectedBy.isEmpty)
         #expect(try #require(crashed.phi) > PhiDetector.hopeless && crashed.verdict == .hopeless)
         let healthy = try look(4, 0)
-        #expect(healthy.diagnosis == .healthy && healthy.reach == .direct && healthy.missed == 0)
+        #expect(healthy.diagnosis == .healthy && healthy.reachability == .direct && healthy.missed == 0)
         #expect(try #require(healthy.roundTrip) < .milliseconds(25))
         #expect(try #require(healthy.smoothedRoundTrip) > .milliseconds(1))
         #expect(network.verdicts <= 5, "only the crashed one was taken for dead")
@@ -199,9 +199,9 @@ import Testing
     @Test func `when half of a cluster is gone no datagram is too long`() {
         let network = SimulatedNetwork(70, seed: 10, options: MembershipOptions())
         network.run(for: .seconds(3))
-        for place in 0..<35 { network.crash(place) }
+        for index in 0..<35 { network.crash(index) }
         network.run(for: .seconds(15))
-        #expect(network.longestPayload <= MembershipOptions.longestPayload)
+        #expect(network.longestPayload <= MembershipOptions.maxPayloadBytes)
         #expect(network.longestPayload > 200)
     }
 

@@ -13,7 +13,7 @@ import Testing
         // Intervals alternate between 0.5 and 1.5 seconds, for a mean of 1 and a deviation of 0.5.
         var time = 0.0
         for step in 0..<41 {
-            detector.hear(at: at(time))
+            detector.recordArrival(at: at(time))
             time += step % 2 == 0 ? 0.5 : 1.5
         }
         time -= 0.5
@@ -29,17 +29,17 @@ import Testing
 
     @Test func `it forgets old habits`() throws {
         var detector = PhiDetector()
-        for second in 0..<100 { detector.hear(at: at(Double(second))) }
+        for second in 0..<100 { detector.recordArrival(at: at(Double(second))) }
         #expect(detector.verdict(at: at(109)) == .hopeless)
-        for step in 0...100 { detector.hear(at: at(109 + 10 * Double(step))) }
+        for step in 0...100 { detector.recordArrival(at: at(109 + 10 * Double(step))) }
         #expect(detector.verdict(at: at(1_119)) == .expected)
         let before = detector.phi(at: at(1_119))
-        detector.hear(at: at(500))
+        detector.recordArrival(at: at(500))
         #expect(detector.phi(at: at(1_119)) == before, "an earlier instant tells nothing")
     }
 
     @Test func `logarithm and exponential are those of the C library`() {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         for _ in 0..<2_000 {
             let value = Double(random.next(below: 1 << 40) + 1) / 65_536
             #expect(abs(naturalLogarithm(value) - log(value)) <= 1e-13 * max(1, abs(log(value))))

@@ -17,25 +17,25 @@ import Testing
     }
 
     /// Nodes crash, restart, leave and are partitioned while datagrams are lost.
-    private static func trouble(seed: UInt64) -> SimulatedNetwork {
+    private static func runWithFaults(seed: UInt64) -> SimulatedNetwork {
         let network = SimulatedNetwork(6, seed: seed)
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         network.loss = 0.2
         var away: [Int] = []
         for _ in 0..<60 {
-            let place = Int(random.next(below: 6))
+            let index = Int(random.next(below: 6))
             switch random.next(below: 6) {
-            case 0 where !away.contains(place) && away.count < 3:
-                network.crash(place)
-                away.append(place)
-            case 1 where !away.contains(place) && away.count < 3:
-                network.leave(place)
+            case 0 where !away.contains(index) && away.count < 3:
+                network.crash(index)
+                away.append(index)
+            case 1 where !away.contains(index) && away.count < 3:
+                network.leave(index)
                 network.run(for: .seconds(Int(random.next(below: 4))))
-                network.crash(place)
-                away.append(place)
+                network.crash(index)
+                away.append(index)
             case 2, 3:
                 if let back = away.popLast() { network.restart(back) }
-            case 4: network.isCut = { $0.rawValue == UInt64(place + 1) || $1.rawValue == UInt64(place + 1) }
+            case 4: network.isCut = { $0.rawValue == UInt64(index + 1) || $1.rawValue == UInt64(index + 1) }
             default: network.isCut = { _, _ in false }
             }
             network.run(for: .milliseconds(Int(random.next(below: 30_000))))
@@ -46,18 +46,19 @@ import Testing
     /// Produces the transitions that need a clock that was set back, or an update that overtakes all others.
     private static func rareSteps() -> Set<String> {
         var seen: Set<String> = []
-        let (own, member, other) = (NodeID(1), NodeID(2), NodeID(3))
+        let (localID, member, other) = (NodeID(1), NodeID(2), NodeID(3))
         func take(
-            _ rumours: [(MemberState, process: UInt64, refutation: UInt32, from: NodeID)], of node: NodeID
+            _ updates: [(MemberState, process: UInt64, refutation: UInt32, from: NodeID)], of node: NodeID
         ) {
-            var membership = Membership(own: own, process: 5, peers: [member, other], seed: 1, at: .zero)
-            for rumour in rumours {
+            var membership = Membership(
+                localID: localID, process: 5, peers: [member, other], seed: 1, at: .zero)
+            for update in updates {
                 var effects: [Membership.Effect] = []
-                membership.take(
-                    Rumour(
-                        member: node, state: rumour.0,
-                        incarnation: Incarnation(process: rumour.process, refutation: rumour.refutation),
-                        source: rumour.from), from: rumour.from, at: .zero, into: &effects)
+                membership.handle(
+                    GossipUpdate(
+                        member: node, state: update.0,
+                        incarnation: Incarnation(process: update.process, refutation: update.refutation),
+                        source: update.from), from: update.from, at: .zero, into: &effects)
                 for case .transition(let what) in effects {
                     seen.insert(text(what.from.name, what.to.name, what.cause.kind.name))
                 }
@@ -68,7 +69,7 @@ import Testing
         take([(.left, 5, 0, other), (.alive, 5, 1, member)], of: member)
         take([(.left, 5, 0, other), (.suspect, 6, 0, other)], of: member)
         take([(.dead, 5, 0, other), (.dead, 6, 0, other)], of: member)
-        take([(.left, 5, 0, other)], of: own)
+        take([(.left, 5, 0, other)], of: localID)
         return seen
     }
 
@@ -77,7 +78,7 @@ import Testing
             AlgorithmSpecification.membership.transitions.map { Self.text($0.from, $0.to, $0.cause) })
         var seen = Self.rareSteps()
         for seed in 1...40 as ClosedRange<UInt64> where !seen.isSuperset(of: stated) {
-            seen.formUnion(Self.seen(in: Self.trouble(seed: seed)))
+            seen.formUnion(Self.seen(in: Self.runWithFaults(seed: seed)))
         }
         #expect(seen.subtracting(stated).isEmpty, "taken, but not stated")
         #expect(stated.subtracting(seen).isEmpty, "stated, but never taken")

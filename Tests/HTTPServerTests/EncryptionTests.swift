@@ -9,29 +9,29 @@ import Testing
 
 /// A directory with an authority's certificates, as `parley certs` writes them.
 private final class Certificates {
-    let folder: String
+    let directory: String
     let authority: CertificateAuthority
 
     init() throws {
         var template = Array("/tmp/parley-tls.XXXXXX".utf8CString)
-        folder = mkdtemp(&template).map { String(cString: $0) } ?? ""
+        directory = mkdtemp(&template).map { String(cString: $0) } ?? ""
         authority = try CertificateAuthority(named: "test", days: 10)
-        try write(authority.own, as: "ca")
+        try write(authority.keyPair, as: "ca")
         try make(.node(name: "n1", hosts: ["127.0.0.1", "localhost"]), as: "n1")
     }
 
     deinit {
-        for name in (try? Files.list(folder)) ?? [] { unlink("\(folder)/\(name)") }
-        rmdir(folder)
+        for name in (try? Files.list(directory)) ?? [] { unlink("\(directory)/\(name)") }
+        rmdir(directory)
     }
 
-    func make(_ holder: CertificateAuthority.Holder, as name: String, days: Int = 1) throws {
+    func make(_ holder: CertificateAuthority.Subject, as name: String, days: Int = 1) throws {
         try write(try authority.makeKeyPair(for: holder, days: days), as: name)
     }
 
     func write(_ pair: KeyPair, as name: String) throws {
         for (kind, bytes) in [("key", pair.key), ("crt", pair.certificate)] {
-            let path = "\(folder)/\(name).\(kind)"
+            let path = "\(directory)/\(name).\(kind)"
             unlink(path)
             let file = try Files.open(path, .create)
             let count = bytes.withUnsafeBytes { Glibc.write(file.number, $0.baseAddress, $0.count) }
@@ -39,18 +39,18 @@ private final class Certificates {
         }
     }
 
-    func secrets(asksClients: Bool = false) throws -> ServerSecrets {
-        var files = TLSFiles(certificate: "\(folder)/n1.crt", key: "\(folder)/n1.key")
-        if asksClients { files.clientAuthorities = "\(folder)/ca.crt" }
-        return try ServerSecrets(files)
+    func secrets(asksClients: Bool = false) throws -> TLSCredentials {
+        var files = TLSFiles(certificate: "\(directory)/n1.crt", key: "\(directory)/n1.key")
+        if asksClients { files.clientAuthorities = "\(directory)/ca.crt" }
+        return try TLSCredentials(files)
     }
 
     /// Returns a client that trusts the authority, and presents a certificate if `name` is set.
     func client(_ name: String? = nil) -> HTTPClient {
         var files = ClientFiles()
-        files.authorities = "\(folder)/ca.crt"
-        files.certificate = name.map { "\(folder)/\($0).crt" }
-        files.key = name.map { "\(folder)/\($0).key" }
+        files.authorities = "\(directory)/ca.crt"
+        files.certificate = name.map { "\(directory)/\($0).crt" }
+        files.key = name.map { "\(directory)/\($0).key" }
         return HTTPClient(files: files)
     }
 }
@@ -63,8 +63,8 @@ private final class Certificates {
         let server = try TestServer(secrets: try certificates.secrets())
         var encrypted = certificates.client()
         for _ in 0..<3 {
-            let answer = try encrypted.perform(HTTPCall("GET", "https://\(server.address)/who"))
-            #expect(answer.text == "nobody true")
+            let response = try encrypted.perform(CurlRequest("GET", "https://\(server.address)/who"))
+            #expect(response.text == "nobody true")
         }
         let plain = try Client(server)
         plain.send("GET /who HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -77,11 +77,11 @@ private final class Certificates {
         let server = try TestServer(secrets: try certificates.secrets())
         var client = certificates.client()
         let body = (0..<900_000).map { UInt8(truncatingIfNeeded: $0 &* 31 >> 3) }
-        let echo = try client.perform(HTTPCall("PUT", "https://\(server.address)/x", body: body))
+        let echo = try client.perform(CurlRequest("PUT", "https://\(server.address)/x", body: body))
         #expect(echo.body == body)
-        let long = try client.perform(HTTPCall("GET", "https://\(server.address)/big?9000000"))
+        let long = try client.perform(CurlRequest("GET", "https://\(server.address)/big?9000000"))
         #expect(long.body.count == 9_000_000 && long.body.allSatisfy { $0 == 120 })
-        let poured = try client.perform(HTTPCall("GET", "https://\(server.address)/pour?3000000"))
+        let poured = try client.perform(CurlRequest("GET", "https://\(server.address)/pour?3000000"))
         #expect(poured.body.count == 3_000_000)
     }
 
@@ -91,7 +91,7 @@ private final class Certificates {
         let server = try TestServer(secrets: try certificates.secrets(asksClients: true))
         for (name, told) in [("alice", "alice true"), ("n1", "n1, a node true"), (nil, "nobody true")] {
             var client = certificates.client(name)
-            #expect(try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text == told)
+            #expect(try client.perform(CurlRequest("GET", "https://\(server.address)/who")).text == told)
         }
     }
 
@@ -101,13 +101,14 @@ private final class Certificates {
         try certificates.make(.client(name: "late"), as: "late", days: -1)
         try others.make(.client(name: "alice"), as: "alice")
         for kind in ["crt", "key"] {
-            #expect(rename("\(others.folder)/alice.\(kind)", "\(certificates.folder)/foreign.\(kind)") == 0)
+            #expect(
+                rename("\(others.directory)/alice.\(kind)", "\(certificates.directory)/foreign.\(kind)") == 0)
         }
         let server = try TestServer(secrets: try certificates.secrets(asksClients: true))
         for name in ["late", "foreign"] {
             var client = certificates.client(name)
             #expect(throws: CurlError.self, "\(name)") {
-                try client.perform(HTTPCall("GET", "https://\(server.address)/who"))
+                try client.perform(CurlRequest("GET", "https://\(server.address)/who"))
             }
         }
         #expect(server.reaches { $0.counters.failedHandshakes == 2 && $0.openConnections == 0 })
@@ -119,18 +120,18 @@ private final class Certificates {
         let secrets = try certificates.secrets()
         let server = try TestServer(secrets: secrets)
         var old = certificates.client()
-        _ = try old.perform(HTTPCall("GET", "https://\(server.address)/who"))
+        _ = try old.perform(CurlRequest("GET", "https://\(server.address)/who"))
         // The next certificate is not valid for this address.
         try certificates.make(.node(name: "n1", hosts: ["elsewhere.example"]), as: "n1")
         #expect(secrets.refresh().hasChanged)
-        #expect(try old.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
+        #expect(try old.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "nobody true")
         var new = certificates.client()
         #expect(throws: CurlError.self) {
-            try new.perform(HTTPCall("GET", "https://\(server.address)/who"))
+            try new.perform(CurlRequest("GET", "https://\(server.address)/who"))
         }
-        unlink("\(certificates.folder)/n1.key")
+        unlink("\(certificates.directory)/n1.key")
         #expect(secrets.refresh().failure?.contains("n1.key: No such file") == true)
-        #expect(try old.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
+        #expect(try old.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "nobody true")
     }
 
     @Test func `an open connection ends when its authority is removed`() throws {
@@ -140,14 +141,14 @@ private final class Certificates {
         let server = try TestServer(secrets: secrets)
         var alice = certificates.client("alice")
         var anonymous = certificates.client()
-        #expect(try alice.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "alice true")
-        #expect(try anonymous.perform(HTTPCall("GET", "https://\(server.address)/who")).status == 200)
-        try certificates.write(others.authority.own, as: "ca")
+        #expect(try alice.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "alice true")
+        #expect(try anonymous.perform(CurlRequest("GET", "https://\(server.address)/who")).status == 200)
+        try certificates.write(others.authority.keyPair, as: "ca")
         #expect(secrets.refresh().hasChanged)
         #expect(server.reaches { $0.openConnections == 1 })
-        #expect(try anonymous.perform(HTTPCall("GET", "https://\(server.address)/who")).status == 200)
+        #expect(try anonymous.perform(CurlRequest("GET", "https://\(server.address)/who")).status == 200)
         #expect(throws: CurlError.self) {
-            try alice.perform(HTTPCall("GET", "https://\(server.address)/who"))
+            try alice.perform(CurlRequest("GET", "https://\(server.address)/who"))
         }
     }
 
@@ -157,15 +158,17 @@ private final class Certificates {
         try nodes.write(try users.authority.makeKeyPair(for: .client(name: "alice"), days: 1), as: "alice")
         try nodes.write(
             try users.authority.makeKeyPair(for: .node(name: "n2", hosts: ["n2.test"]), days: 1), as: "n2")
-        var files = TLSFiles(certificate: "\(nodes.folder)/n1.crt", key: "\(nodes.folder)/n1.key")
-        (files.authorities, files.clientAuthorities) = ("\(nodes.folder)/ca.crt", "\(users.folder)/ca.crt")
-        let server = try TestServer(secrets: try ServerSecrets(files))
+        var files = TLSFiles(certificate: "\(nodes.directory)/n1.crt", key: "\(nodes.directory)/n1.key")
+        (files.authorities, files.clientAuthorities) = (
+            "\(nodes.directory)/ca.crt", "\(users.directory)/ca.crt"
+        )
+        let server = try TestServer(secrets: try TLSCredentials(files))
         for (name, identity) in [
             ("n1", "n1, a node"), ("alice", "alice"), ("root", "nobody"), ("n2", "nobody"),
         ] {
             var client = nodes.client(name)
             #expect(
-                try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text
+                try client.perform(CurlRequest("GET", "https://\(server.address)/who")).text
                     == "\(identity) true")
         }
     }
@@ -179,11 +182,11 @@ private final class Certificates {
         try certificates.make(
             .node(name: "n2", hosts: ["a.nodes.test", "*.wild.test", "10.0.0.2"]), as: "n2")
         var files = TLSFiles(
-            certificate: "\(certificates.folder)/n1.crt", key: "\(certificates.folder)/n1.key")
-        (files.authorities, files.peerNames) = ("\(certificates.folder)/ca.crt", [name])
-        let server = try TestServer(secrets: try ServerSecrets(files))
+            certificate: "\(certificates.directory)/n1.crt", key: "\(certificates.directory)/n1.key")
+        (files.authorities, files.peerNames) = ("\(certificates.directory)/ca.crt", [name])
+        let server = try TestServer(secrets: try TLSCredentials(files))
         var client = certificates.client("n2")
-        let text = try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text
+        let text = try client.perform(CurlRequest("GET", "https://\(server.address)/who")).text
         #expect(text == (isNode ? "n2, a node true" : "nobody true"))
     }
 
@@ -191,17 +194,18 @@ private final class Certificates {
         let (certificates, others) = (try Certificates(), try Certificates())
         let secrets = try certificates.secrets(asksClients: true)
         secrets.setMembership(url: "https://127.0.0.1:7071", hasPeers: true)
-        let (before, own) = (secrets.expiries, certificates.authority)
-        let node = CertificateAuthority.Holder.node(name: "n1", hosts: ["127.0.0.1"])
-        let good = try own.makeKeyPair(for: node, days: 99)
+        let (before, localID) = (secrets.expiries, certificates.authority)
+        let node = CertificateAuthority.Subject.node(name: "n1", hosts: ["127.0.0.1"])
+        let good = try localID.makeKeyPair(for: node, days: 99)
         for (pair, reason) in [
-            (try own.makeKeyPair(for: node, days: -1), "expired"),
+            (try localID.makeKeyPair(for: node, days: -1), "expired"),
             (try others.authority.makeKeyPair(for: node, days: 2), "fails verification"),
-            (try own.makeKeyPair(for: .client(name: "n1"), days: 2), "serverAuth"),
-            (try own.makeKeyPair(for: .node(name: "n1", hosts: ["10.9.9.9"]), days: 2), "for 127.0.0.1"),
-            (KeyPair(certificate: good.certificate, key: own.own.key), "mismatch"),
+            (try localID.makeKeyPair(for: .client(name: "n1"), days: 2), "serverAuth"),
+            (try localID.makeKeyPair(for: .node(name: "n1", hosts: ["10.9.9.9"]), days: 2), "for 127.0.0.1"),
+            (KeyPair(certificate: good.certificate, key: localID.keyPair.key), "mismatch"),
             (
-                KeyPair(certificate: good.certificate + own.own.certificate.prefix(99), key: good.key),
+                KeyPair(
+                    certificate: good.certificate + localID.keyPair.certificate.prefix(99), key: good.key),
                 "truncated"
             ),
         ] {
@@ -212,7 +216,7 @@ private final class Certificates {
         }
         try certificates.write(good, as: "n1")
         #expect(secrets.refresh().hasChanged && secrets.reloadFailure == nil)
-        #expect(secrets.expiries.map(\.time) == [own.expiry, own.expiry])
+        #expect(secrets.expiries.map(\.time) == [localID.expiry, localID.expiry])
     }
 
     @Test func `a node without peers accepts a certificate of another authority`() throws {
@@ -239,9 +243,9 @@ private final class Certificates {
 
     @Test func `an expired extra certificate in the chain does not stop a renewal`() throws {
         let certificates = try Certificates()
-        let (secrets, own) = (try certificates.secrets(), certificates.authority)
-        let pair = try own.makeKeyPair(for: .node(name: "n1", hosts: ["127.0.0.1"]), days: 2)
-        let extra = try own.makeKeyPair(for: .client(name: "cross"), days: -1).certificate
+        let (secrets, localID) = (try certificates.secrets(), certificates.authority)
+        let pair = try localID.makeKeyPair(for: .node(name: "n1", hosts: ["127.0.0.1"]), days: 2)
+        let extra = try localID.makeKeyPair(for: .client(name: "cross"), days: -1).certificate
         try certificates.write(KeyPair(certificate: pair.certificate + extra, key: pair.key), as: "n1")
         #expect(secrets.refresh().hasChanged && secrets.warnings(hasPeers: true).isEmpty)
     }
@@ -251,17 +255,17 @@ private final class Certificates {
         let secrets = try certificates.secrets()
         let server = try TestServer(secrets: secrets)
         var files = ClientFiles()
-        files.authorities = "\(certificates.folder)/ca.crt"
+        files.authorities = "\(certificates.directory)/ca.crt"
         let trust = OutboundTLS(authorities: files.authorities, certificate: nil, key: nil)
         files.hooks = TLSHooks(
             hasAuthorities: true, hasIdentity: false, configure: { trust.configure($0) },
             recheck: { trust.recheck($0) })
         var client = HTTPClient(files: files)
-        let call = HTTPCall("PUT", "https://\(server.address)/x", body: [1])
+        let call = CurlRequest("PUT", "https://\(server.address)/x", body: [1])
         #expect(try client.perform(call).body == [1])
         let pair = try others.authority.makeKeyPair(for: .node(name: "n1", hosts: ["127.0.0.1"]), days: 1)
         try certificates.write(pair, as: "n1")
-        try certificates.write(others.authority.own, as: "ca")
+        try certificates.write(others.authority.keyPair, as: "ca")
         #expect(secrets.refresh().hasChanged)
         usleep(1_100_000)  // The client checks its files once a second.
         #expect(try client.perform(call).body == [1])
@@ -276,7 +280,7 @@ private final class Certificates {
         try certificates.write(KeyPair(certificate: wide, key: pair.key), as: "alice")
         var client = certificates.client("alice")
         let error = #expect(throws: CurlError.self) {
-            try client.perform(HTTPCall("GET", "https://\(server.address)/who"))
+            try client.perform(CurlRequest("GET", "https://\(server.address)/who"))
         }
         #expect(error?.reason.contains("UTF-16") == true, "\(error?.reason ?? "")")
     }
@@ -291,7 +295,7 @@ private final class Certificates {
             { [0xff, 0xfe] + $0.flatMap { [$0, 0] } }, { Array("Bag Attributes\n".utf8) + $0 },
         ]
         for save in variants {
-            let chain = save(pair.certificate) + save(certificates.authority.own.certificate)
+            let chain = save(pair.certificate) + save(certificates.authority.keyPair.certificate)
             try certificates.write(KeyPair(certificate: chain, key: save(pair.key)), as: "n1")
             let secrets = try certificates.secrets(asksClients: true)
             #expect(secrets.problems(hasPeers: true).isEmpty)
@@ -307,8 +311,8 @@ private final class Certificates {
         var client = certificates.client()
         let body = [UInt8](repeating: 1, count: 4_000_000)
         for _ in 0..<20 {
-            let answer = try client.perform(HTTPCall("PUT", "https://\(server.address)/x", body: body))
-            #expect(answer.status == 413)
+            let response = try client.perform(CurlRequest("PUT", "https://\(server.address)/x", body: body))
+            #expect(response.status == 413)
         }
     }
 
@@ -332,7 +336,7 @@ private final class Certificates {
         for client in silent { _ = client.send([22, 3, 1]) }
         #expect(server.reaches { $0.openConnections == silent.count })
         var client = certificates.client()
-        #expect(try client.perform(HTTPCall("GET", "https://\(server.address)/who")).text == "nobody true")
+        #expect(try client.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "nobody true")
         withExtendedLifetime(silent) {}
     }
 
@@ -345,25 +349,26 @@ private final class Certificates {
         for count in Array(1_750...2_050) + stride(from: 14_000, to: bytes.count, by: 1_499) {
             let body = Array(bytes[..<count])
             #expect(
-                try client.perform(HTTPCall("PUT", "https://\(server.address)/x", body: body)).body == body)
+                try client.perform(CurlRequest("PUT", "https://\(server.address)/x", body: body)).body == body
+            )
         }
         #expect(server.now.counters.accepted == 1)
     }
 
     @Test func `files that can't be used are named`() throws {
         let certificates = try Certificates()
-        let folder = certificates.folder
+        let directory = certificates.directory
         for (certificate, key, part) in [
             ("none.crt", "n1.key", "none.crt: No such file"), ("n1.key", "n1.key", "n1.key"),
             ("n1.crt", "ca.key", "ca.key: key values mismatch"), ("n1.crt", "n1.crt", "n1.crt"),
         ] {
-            let files = TLSFiles(certificate: "\(folder)/\(certificate)", key: "\(folder)/\(key)")
-            let error = #expect(throws: TLSError.self) { try ServerSecrets(files) }
+            let files = TLSFiles(certificate: "\(directory)/\(certificate)", key: "\(directory)/\(key)")
+            let error = #expect(throws: TLSError.self) { try TLSCredentials(files) }
             #expect(error?.description.contains(part) == true, "\(error?.description ?? "")")
         }
     }
 }
 
-extension HTTPAnswer {
+extension CurlResponse {
     fileprivate var text: String { String(decoding: body, as: UTF8.self) }
 }

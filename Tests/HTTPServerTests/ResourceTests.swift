@@ -53,10 +53,10 @@ import Testing
         #expect(server.reaches { $0.waiting == 1 && $0.openConnections == 2 })
         let third = try Client(server)
         third.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
-        let refusal = third.read { _ in false }
-        #expect(refusal.hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
-        #expect(refusal.contains("\"code\":\"overloaded\""))
-        #expect(refusal.hasSuffix("}\n|end"))
+        let rejection = third.read { _ in false }
+        #expect(rejection.hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
+        #expect(rejection.contains("\"code\":\"overloaded\""))
+        #expect(rejection.hasSuffix("}\n|end"))
         first.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(first.expects("/a?"))
         first.close()
@@ -65,11 +65,11 @@ import Testing
         let fourth = try Client(server)
         fourth.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
         #expect(fourth.expects("/a?"))
-        #expect(server.now.counters.refused == 1)
+        #expect(server.now.counters.rejected == 1)
     }
 
     @Test func `whom places are kept for comes through however many others there are`() throws {
-        let server = try TestServer(maxConnections: 2, reserve: .init(places: 3) { $0.method == .delete })
+        let server = try TestServer(maxConnections: 2, reserve: .init(slots: 3) { $0.method == .delete })
         let (ordinary, delete) = (
             "GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n"
         )
@@ -89,7 +89,7 @@ import Testing
         refused.send("PUT /a HTTP/1.1\r\nHost: x\r\nContent-Length: 1000000\r\n\r\n")
         #expect(refused.read { _ in false }.hasPrefix("HTTP/1.1 503 "), "before it has sent its body")
         #expect(silent[2].read { _ in false } == "|end", "who says nothing does not stay")
-        #expect(server.reaches { $0.openConnections == 4 && $0.counters.refused == 4 })
+        #expect(server.reaches { $0.openConnections == 4 && $0.counters.rejected == 4 })
         let third = try Client(server)
         third.send(delete)
         #expect(third.expects("/a?"))
@@ -120,7 +120,7 @@ import Testing
 
     @Test func `of bodies that are too much together one is taken`() throws {
         var limits = Limits()
-        limits.bodies = 1 << 20
+        limits.partialBodies = 1 << 20
         let server = try TestServer(limits: limits)
         let clients = try (0..<4).map { _ in try Client(server) }
         let half = [UInt8](repeating: 120, count: 400 << 10)
@@ -129,9 +129,9 @@ import Testing
             _ = client.send(half)
         }
         for client in clients { _ = client.send(half) }
-        let answers = clients.map { client in client.read { $0.contains("\r\n\r\n") }.prefix(12) }
-        #expect(answers.contains("HTTP/1.1 200"))
-        #expect(answers.contains("HTTP/1.1 503"))
+        let responses = clients.map { client in client.read { $0.contains("\r\n\r\n") }.prefix(12) }
+        #expect(responses.contains("HTTP/1.1 200"))
+        #expect(responses.contains("HTTP/1.1 503"))
         let later = try Client(server)
         later.send("PUT /x HTTP/1.1\r\nHost: x\r\nContent-Length: \(half.count)\r\n\r\n")
         _ = later.send(half)
@@ -162,7 +162,7 @@ import Testing
                     }
                 }
             }
-            guard server.reaches({ $0.counters.refused >= 50 }) else { exit(4) }
+            guard server.reaches({ $0.counters.rejected >= 50 }) else { exit(4) }
             let before = server.now.turns
             usleep(300_000)
             guard server.now.turns - before < 50 else { exit(5) }
@@ -190,8 +190,8 @@ import Testing
         server.order(.finish)
         #expect(server.reaches { $0.turns > before })
         late.send("GET /late HTTP/1.1\r\nHost: x\r\n\r\n")
-        let answer = late.read { _ in false }
-        #expect(answer.contains("Connection: close") && answer.hasSuffix("/late?|end"))
+        let response = late.read { _ in false }
+        #expect(response.contains("Connection: close") && response.hasSuffix("/late?|end"))
         #expect(idle.read { _ in false } == "|end")
         server.order(.release)
         let last = waiting.read { _ in false }
@@ -213,9 +213,9 @@ import Testing
 
 @Suite struct DeadlineWheelTests {
     @Test func `a slot is reported after its deadline and soon`() {
-        var wheel = DeadlineWheel(at: .zero)
+        var wheel = TimerWheel(at: .zero)
         #expect(wheel.deadline == .never)
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         var deadlines: [Instant] = []
         for slot in 0..<1000 {
             let deadline = Instant(nanoseconds: Int64(random.next(below: 20_000_000_000)))
@@ -230,7 +230,7 @@ import Testing
             #expect(!due.isEmpty)
             for (slot, _) in due {
                 #expect(deadlines[Int(slot)] < now)
-                #expect(now - deadlines[Int(slot)] <= Instant.Span(nanoseconds: DeadlineWheel.tick))
+                #expect(now - deadlines[Int(slot)] <= Instant.TimeAmount(nanoseconds: TimerWheel.tick))
                 seen += 1
             }
             due.removeAll()
@@ -240,7 +240,7 @@ import Testing
 
     @Test func `a far deadline is looked at within one turn of the wheel`() {
         let start = Instant(nanoseconds: 123_456_789_012)
-        var wheel = DeadlineWheel(at: start)
+        var wheel = TimerWheel(at: start)
         let tick = wheel.tick(for: start + .seconds(3600))
         wheel.insert(7, at: tick)
         #expect(wheel.deadline > start + .seconds(20) && wheel.deadline < start + .seconds(30))
@@ -252,6 +252,6 @@ import Testing
         #expect(due.map(\.tick) == [tick])
         // A past deadline maps to the next tick.
         wheel.insert(8, at: wheel.tick(for: .zero))
-        #expect(wheel.deadline <= start + .seconds(100) + Instant.Span(nanoseconds: DeadlineWheel.tick))
+        #expect(wheel.deadline <= start + .seconds(100) + Instant.TimeAmount(nanoseconds: TimerWheel.tick))
     }
 }

@@ -11,9 +11,9 @@ import Testing
         let client = try Client(server)
         for number in 0..<5 {
             client.send("GET /a?\(number) HTTP/1.1\r\nHost: x\r\n\r\n")
-            let answer = client.read { $0.hasSuffix("/a?\(number)") }
-            #expect(answer.hasPrefix("HTTP/1.1 200 OK\r\n"))
-            #expect(answer.contains("Server: test\r\nDate: "))
+            let response = client.read { $0.hasSuffix("/a?\(number)") }
+            #expect(response.hasPrefix("HTTP/1.1 200 OK\r\n"))
+            #expect(response.contains("Server: test\r\nDate: "))
         }
         #expect(
             server.reaches {

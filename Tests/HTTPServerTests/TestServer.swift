@@ -19,23 +19,23 @@ struct Status: Sendable {
 
 /// Starts the server and stops it when the test is done.
 final class TestServer: Sendable {
-    enum Order: Sendable { case release, closeWaiting, dropNewcomers, finish, stop }
+    enum Command: Sendable { case release, closeWaiting, dropNewConnections, finish, stop }
 
     let address: String
     let port: UInt16
-    private let orders: Mailbox<Order>
+    private let orders: Mailbox<Command>
     private let status: Shared
     private let thread: Mutex<OwnedThread?>
 
     init(
         limits: Limits = Limits(), maxConnections: Int = 10_000, reserve: HTTPServer.Reserve = .init(),
-        secrets: ServerSecrets? = nil
+        secrets: TLSCredentials? = nil
     ) throws {
-        let orders = try Mailbox<Order>(capacity: 100)
+        let orders = try Mailbox<Command>(capacity: 100)
         let status = Shared()
         let loop = try TestLoop(
             limits: limits, maxConnections: maxConnections, reserve: reserve,
-            handshakes: try secrets.map { try Handshakes($0) }, orders: orders, shared: status)
+            handshakes: try secrets.map { try HandshakeWorker($0) }, orders: orders, shared: status)
         address = loop.server.boundAddress.description
         port = loop.server.boundAddress.port
         self.orders = orders
@@ -50,7 +50,7 @@ final class TestServer: Sendable {
         thread.withLock { $0.take() }?.join()
     }
 
-    func order(_ order: Order) { _ = orders.post(order) }
+    func order(_ order: Command) { _ = orders.post(order) }
 
     var now: Status { status.value.withLock { $0 } }
 
@@ -71,23 +71,23 @@ final class Shared: Sendable {
 private struct TestLoop: ~Copyable {
     var poller: Poller
     var server: HTTPServer
-    let orders: Mailbox<TestServer.Order>
+    let orders: Mailbox<TestServer.Command>
     let shared: Shared
     var status = Status()
     var waiting: [ConnectionID] = []
     /// The number of bytes still to be written to each bulk stream.
-    var poured: [ConnectionID: Int] = [:]
+    var remainingStreamBytes: [ConnectionID: Int] = [:]
 
     init(
         limits: Limits, maxConnections: Int, reserve: HTTPServer.Reserve,
-        handshakes: Handshakes?, orders: Mailbox<TestServer.Order>, shared: Shared
+        handshakes: HandshakeWorker?, orders: Mailbox<TestServer.Command>, shared: Shared
     ) throws {
         let poller = try Poller()
         var server = try HTTPServer(
             listeningOn: "127.0.0.1:0", limits: limits, maxConnections: maxConnections, reserve: reserve,
             name: "test", handshakes: handshakes)
         try server.register(with: poller)
-        try poller.add(orders.bell.descriptor, token: 0, for: .read)
+        try poller.add(orders.wakeup.descriptor, token: 0, for: .read)
         self.poller = poller
         self.server = server
         self.orders = orders
@@ -97,7 +97,7 @@ private struct TestLoop: ~Copyable {
     consuming func run() {
         var ready: [Poller.Ready] = []
         var inbox: [Inbound] = []
-        var given: [TestServer.Order] = []
+        var given: [TestServer.Command] = []
         while true {
             poller.wait(until: inbox.isEmpty ? server.deadline : .zero, into: &ready)
             let now = Clock.now()
@@ -127,7 +127,8 @@ private struct TestLoop: ~Copyable {
         }
     }
 
-    private mutating func obey(_ order: TestServer.Order, _ now: Instant, _ inbox: inout [Inbound]) -> Bool {
+    private mutating func obey(_ order: TestServer.Command, _ now: Instant, _ inbox: inout [Inbound]) -> Bool
+    {
         switch order {
         case .release:
             for id in waiting {
@@ -138,7 +139,7 @@ private struct TestLoop: ~Copyable {
         case .closeWaiting:
             for id in waiting { server.close(id) }
             waiting = []
-        case .dropNewcomers: server.dropNewcomers()
+        case .dropNewConnections: server.dropNewConnections()
         case .finish: server.finishConnections(at: now)
         case .stop: return false
         }
@@ -150,14 +151,14 @@ private struct TestLoop: ~Copyable {
         case .closed(let id):
             status.closed += 1
             waiting.removeAll { $0 == id }
-            poured[id] = nil
-        case .drained(let id): pour(id, now, &inbox)
+            remainingStreamBytes[id] = nil
+        case .drained(let id): writeNextChunk(id, now, &inbox)
         case .request(let id, let request):
-            answer(id, request, now, &inbox)
+            response(id, request, now, &inbox)
         }
     }
 
-    private mutating func answer(
+    private mutating func response(
         _ id: ConnectionID, _ request: Request, _ now: Instant, _ inbox: inout [Inbound]
     ) {
         let path = String(decoding: request.path, as: UTF8.self)
@@ -168,10 +169,12 @@ private struct TestLoop: ~Copyable {
                 to: id, Response(status: 200, body: [UInt8](repeating: 120, count: Int(query) ?? 0)), at: now,
                 into: &inbox)
         case "/who":
-            let visitor = server.visitor(of: id)
-            let name = visitor.certificate.map { "\($0.name)\($0.isNode ? ", a node" : "")" } ?? "nobody"
+            let connectionInfo = server.connectionInfo(of: id)
+            let name =
+                connectionInfo.certificate.map { "\($0.name)\($0.isNode ? ", a node" : "")" } ?? "nobody"
             server.respond(
-                to: id, Response(status: 200, body: Array("\(name) \(visitor.isEncrypted)".utf8)), at: now,
+                to: id, Response(status: 200, body: Array("\(name) \(connectionInfo.isEncrypted)".utf8)),
+                at: now,
                 into: &inbox)
         case "/wait": waiting.append(id)
         case "/watch":
@@ -187,11 +190,11 @@ private struct TestLoop: ~Copyable {
         case "/pour":
             _ = server.beginStream(id, Response(status: 200), at: now)
             server.limitUnsent(id, to: 16 << 10)
-            poured[id] = Int(query) ?? 0
-            pour(id, now, &inbox)
+            remainingStreamBytes[id] = Int(query) ?? 0
+            writeNextChunk(id, now, &inbox)
         case "/listen":
             _ = server.beginStream(id, Response(status: 200), at: now)
-            if let patience = Int(query) { server.expectLife(of: id, within: .milliseconds(patience)) }
+            if let timeout = Int(query) { server.enableKeepalive(on: id, timeout: .milliseconds(timeout)) }
             waiting.append(id)
         case "/tell":
             for listener in waiting { _ = server.write(listener, request.query, at: now) }
@@ -214,12 +217,12 @@ private struct TestLoop: ~Copyable {
 
 extension TestLoop {
     /// Writes the next chunk of a stream, and waits for it to drain.
-    private mutating func pour(_ id: ConnectionID, _ now: Instant, _ inbox: inout [Inbound]) {
-        guard let rest = poured[id] else { return }
-        poured[id] = max(0, rest - 8192)
+    private mutating func writeNextChunk(_ id: ConnectionID, _ now: Instant, _ inbox: inout [Inbound]) {
+        guard let rest = remainingStreamBytes[id] else { return }
+        remainingStreamBytes[id] = max(0, rest - 8192)
         let piece = [UInt8](repeating: 122, count: min(rest, 8192))
         if piece.isEmpty {
-            poured[id] = nil
+            remainingStreamBytes[id] = nil
             return server.endStream(id, at: now, into: &inbox)
         }
         precondition(server.outputCount(of: id) < 1000 && server.write(id, piece, at: now))
@@ -268,18 +271,18 @@ final class Client {
         var rest = bytes[...]
         while !rest.isEmpty {
             switch rest.withUnsafeBytes({ sendOnce($0) }) {
-            case .moved(let count): rest = rest.dropFirst(count)
+            case .transferred(let count): rest = rest.dropFirst(count)
             case .blocked: wait(Int16(POLLOUT))
-            case .ended, .broken: return false
+            case .endOfStream, .broken: return false
             }
         }
         return true
     }
 
-    private func sendOnce(_ bytes: UnsafeRawBufferPointer) -> Transfer { socket?.send(bytes) ?? .ended }
+    private func sendOnce(_ bytes: UnsafeRawBufferPointer) -> IOResult { socket?.send(bytes) ?? .endOfStream }
 
-    private func receiveOnce(_ bytes: UnsafeMutableRawBufferPointer) -> Transfer {
-        socket?.receive(into: bytes) ?? .ended
+    private func receiveOnce(_ bytes: UnsafeMutableRawBufferPointer) -> IOResult {
+        socket?.receive(into: bytes) ?? .endOfStream
     }
 
     private func wait(_ events: Int16, milliseconds: Int32 = 10_000) {
@@ -294,9 +297,9 @@ final class Client {
         while !condition(String(decoding: received, as: UTF8.self)) {
             wait(Int16(POLLIN))
             switch buffer.withUnsafeMutableBytes({ receiveOnce($0) }) {
-            case .moved(let count): received += buffer[..<count]
+            case .transferred(let count): received += buffer[..<count]
             case .blocked: return "silence after: \(String(decoding: received, as: UTF8.self))"
-            case .ended: return take() + "|end"
+            case .endOfStream: return take() + "|end"
             case .broken: return take() + "|reset"
             }
         }
@@ -317,7 +320,7 @@ final class Client {
         var sum = 0
         while true {
             wait(Int16(POLLIN))
-            guard case .moved(let count) = buffer.withUnsafeMutableBytes({ receiveOnce($0) }) else {
+            guard case .transferred(let count) = buffer.withUnsafeMutableBytes({ receiveOnce($0) }) else {
                 return sum
             }
             sum += count

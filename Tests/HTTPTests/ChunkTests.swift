@@ -59,12 +59,12 @@ import Testing
     @Test func `a million chunks of one byte cost no more than their bytes`() {
         var limits = Limits()
         limits.body = 100_000
-        var connection = Connection(limits: limits, at: Exchange.moment)
-        connection.received(Array(Self.put("").utf8), at: Exchange.moment)
+        var connection = Connection(limits: limits, at: Exchange.context)
+        connection.received(Array(Self.put("").utf8), at: Exchange.context)
         let chunks = Array(String(repeating: "1\r\nx\r\n", count: 1000).utf8)
         var fed = 0
         while fed < 1_000_000, connection.wantsRead {
-            connection.received(chunks, at: Exchange.moment)
+            connection.received(chunks, at: Exchange.context)
             fed += 1000
         }
         #expect(fed == 101_000)

@@ -9,19 +9,19 @@ struct Exchange: Equatable {
     var isEnded = false
 
     /// The fixed time of these tests.
-    static let moment = Moment(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
+    static let context = TickContext(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
     static let goodRequest = "GET /canary HTTP/1.1\r\nHost: h\r\n\r\n"
 
     /// Feeds the segments to a connection and responds to every request with its own description.
     init(_ segments: [[UInt8]], limits: Limits = Limits(), ending: Bool = false) {
-        var connection = Connection(limits: limits, at: Exchange.moment)
+        var connection = Connection(limits: limits, at: Exchange.context)
         for segment in segments {
-            connection.received(segment, at: Exchange.moment)
-            answer(&connection)
+            connection.received(segment, at: Exchange.context)
+            response(&connection)
         }
         if ending {
-            connection.receivedEnd(at: Exchange.moment)
-            answer(&connection)
+            connection.receivedEnd(at: Exchange.context)
+            response(&connection)
         }
         isEnded = connection.wantsShutdown || connection.shouldClose
     }
@@ -30,10 +30,10 @@ struct Exchange: Equatable {
         self.init([Array(text.utf8)], limits: limits, ending: ending)
     }
 
-    private mutating func answer(_ connection: inout Connection) {
+    private mutating func response(_ connection: inout Connection) {
         while let request = connection.nextRequest() {
             requests.append(Exchange.describe(request))
-            connection.respond(Response(status: 200, body: Array("ok\n".utf8)), at: Exchange.moment)
+            connection.respond(Response(status: 200, body: Array("ok\n".utf8)), at: Exchange.context)
             take(&connection)
         }
         take(&connection)
@@ -41,7 +41,7 @@ struct Exchange: Equatable {
 
     private mutating func take(_ connection: inout Connection) {
         output += String(decoding: connection.output, as: UTF8.self)
-        connection.wrote(connection.outputCount, at: Exchange.moment)
+        connection.wrote(connection.outputCount, at: Exchange.context)
     }
 
     static func describe(_ request: Request) -> String {
@@ -56,8 +56,8 @@ struct Exchange: Equatable {
     static func segmentations(of bytes: [UInt8]) -> [[[UInt8]]] {
         var all: [[[UInt8]]] = [[bytes]]
         if bytes.count <= 3000 { all.append(bytes.map { [$0] }) }
-        for place in stride(from: 1, to: bytes.count, by: max(1, bytes.count / 300)) {
-            all.append([Array(bytes[..<place]), Array(bytes[place...])])
+        for index in stride(from: 1, to: bytes.count, by: max(1, bytes.count / 300)) {
+            all.append([Array(bytes[..<index]), Array(bytes[index...])])
         }
         return all
     }
@@ -114,12 +114,12 @@ struct Case: CustomTestStringConvertible, Sendable {
             #expect(exchange.isEnded && exchange.output.contains("\r\nConnection: close\r\n"), "\(name)")
         case .refused(let status, let code, let requests):
             #expect(exchange.requests == requests, "\(name)")
-            let answers = exchange.output.components(of: "HTTP/1.1 ").filter { !$0.hasPrefix("100 ") }
-            #expect(answers.count == requests.count + 1, "\(name)")
-            let answer = answers.last ?? ""
-            #expect(answer.hasPrefix("\(status) "), "\(name): \(answer)")
+            let responses = exchange.output.components(of: "HTTP/1.1 ").filter { !$0.hasPrefix("100 ") }
+            #expect(responses.count == requests.count + 1, "\(name)")
+            let response = responses.last ?? ""
+            #expect(response.hasPrefix("\(status) "), "\(name): \(response)")
             #expect(
-                answer.contains("\"code\":\"\(code)\"") && answer.contains("\r\nConnection: close\r\n"),
+                response.contains("\"code\":\"\(code)\"") && response.contains("\r\nConnection: close\r\n"),
                 "\(name)")
             #expect(exchange.isEnded, "\(name)")
         }
@@ -131,9 +131,9 @@ extension String {
     func components(of mark: String) -> [String] {
         var parts: [String] = []
         var rest = Substring(self)
-        while let place = rest.firstRange(of: mark) {
-            if !parts.isEmpty { parts[parts.count - 1] = String(rest[..<place.lowerBound]) }
-            rest = rest[place.upperBound...]
+        while let index = rest.firstRange(of: mark) {
+            if !parts.isEmpty { parts[parts.count - 1] = String(rest[..<index.lowerBound]) }
+            rest = rest[index.upperBound...]
             parts.append(String(rest))
         }
         return parts

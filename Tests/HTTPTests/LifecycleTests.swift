@@ -3,42 +3,42 @@ import Primitives
 import Testing
 
 /// A connection whose clock the test controls.
-struct Played {
-    var moment = Moment(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
+struct TestConnection {
+    var context = TickContext(now: .zero, wallTime: WallTime(milliseconds: 0), server: "parley/test")
     var connection: Connection
 
     init(limits: Limits = Limits(), admission: Connection.Admission? = nil) {
-        connection = Connection(limits: limits, at: moment, admission: admission)
+        connection = Connection(limits: limits, at: context, admission: admission)
     }
 
-    mutating func receive(_ text: String) { connection.received(Array(text.utf8), at: moment) }
+    mutating func receive(_ text: String) { connection.received(Array(text.utf8), at: context) }
 
     mutating func respond(_ status: Int = 200, _ body: String = "ok\n") {
-        connection.respond(Response(status: status, body: Array(body.utf8)), at: moment)
+        connection.respond(Response(status: status, body: Array(body.utf8)), at: context)
     }
 
     /// Checks the expected deadline, advances to it and fires the timeout.
     mutating func expire(after seconds: Int) {
-        let due = moment.now + .seconds(seconds)
+        let due = context.now + .seconds(seconds)
         #expect(connection.deadline == due)
-        moment.advance(to: Instant(nanoseconds: due.nanoseconds - 1), wallTime: WallTime(milliseconds: 0))
+        context.advance(to: Instant(nanoseconds: due.nanoseconds - 1), wallTime: WallTime(milliseconds: 0))
         let before = connection.shouldClose
-        connection.expire(at: moment)
+        connection.expire(at: context)
         #expect(connection.shouldClose == before)
-        moment.advance(to: due, wallTime: WallTime(milliseconds: 0))
-        connection.expire(at: moment)
+        context.advance(to: due, wallTime: WallTime(milliseconds: 0))
+        connection.expire(at: context)
     }
 
     mutating func wait(_ seconds: Int) { wait(milliseconds: seconds * 1000) }
 
     mutating func wait(milliseconds: Int) {
-        moment.advance(to: moment.now + .milliseconds(milliseconds), wallTime: WallTime(milliseconds: 0))
+        context.advance(to: context.now + .milliseconds(milliseconds), wallTime: WallTime(milliseconds: 0))
     }
 
     /// Drains and returns the pending output.
     mutating func sent() -> String {
         let text = String(decoding: connection.output, as: UTF8.self)
-        connection.wrote(connection.outputCount, at: moment)
+        connection.wrote(connection.outputCount, at: context)
         return text
     }
 }
@@ -50,7 +50,7 @@ struct Played {
     // MARK: Expect
 
     @Test func `H55, H57: one hundred is said at once, and once`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.put + "Expect: 100-Continue\r\n\r\n")
         #expect(played.sent() == "HTTP/1.1 100 Continue\r\n\r\n")
         played.receive("hello")
@@ -63,17 +63,22 @@ struct Played {
     }
 
     @Test func `H56: a refusal is said instead of one hundred`() {
-        var large = Played()
+        var large = TestConnection()
         large.receive(
             "PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999\r\nExpect: 100-continue\r\n\r\n")
-        let answer = large.sent()
-        #expect(answer.hasPrefix("HTTP/1.1 413 Content Too Large\r\n") && !answer.contains("100 Continue"))
+        let response = large.sent()
+        #expect(
+            response.hasPrefix("HTTP/1.1 413 Content Too Large\r\n") && !response.contains("100 Continue"))
         #expect(large.connection.wantsShutdown)
-        var refused = Played(admission: { $0.field("authorization") == nil ? Response(status: 401) : nil })
+        var refused = TestConnection(admission: {
+            $0.field("authorization") == nil ? Response(status: 401) : nil
+        })
         refused.receive(Self.put + "Expect: 100-continue\r\n\r\n")
         #expect(refused.sent().hasPrefix("HTTP/1.1 401 Unauthorized\r\n"))
         #expect(refused.connection.wantsShutdown && refused.connection.nextRequest() == nil)
-        var admitted = Played(admission: { $0.field("authorization") == nil ? Response(status: 401) : nil })
+        var admitted = TestConnection(admission: {
+            $0.field("authorization") == nil ? Response(status: 401) : nil
+        })
         admitted.receive(Self.put + "Authorization: x\r\nExpect: 100-continue\r\n\r\nhello")
         #expect(admitted.sent() == "HTTP/1.1 100 Continue\r\n\r\n")
         #expect(admitted.connection.nextRequest() != nil)
@@ -92,10 +97,10 @@ struct Played {
     }
 
     @Test func `H59: a half-closed client gets its answers, pipelined ones too`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get + Self.get + "GET /half")
         #expect(played.connection.nextRequest() != nil)
-        played.connection.receivedEnd(at: played.moment)
+        played.connection.receivedEnd(at: played.context)
         #expect(!played.connection.wantsRead && !played.connection.shouldClose)
         played.respond()
         #expect(played.connection.nextRequest() != nil)
@@ -107,34 +112,34 @@ struct Played {
     }
 
     @Test func `H60: a half-closed stream is over`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
-        played.connection.beginStream(Response(status: 200), at: played.moment)
-        played.connection.receivedEnd(at: played.moment)
+        played.connection.beginStream(Response(status: 200), at: played.context)
+        played.connection.receivedEnd(at: played.context)
         #expect(played.connection.shouldClose && played.connection.peerHasEnded)
-        #expect(played.connection.writeStream([1], at: played.moment) == false)
-        played.connection.endStream(at: played.moment)
+        #expect(played.connection.writeStream([1], at: played.context) == false)
+        played.connection.endStream(at: played.context)
     }
 
     @Test(arguments: [true, false]) func `a half-closed client gets all of a long response`(hasLength: Bool) {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         played.connection.beginStream(
-            Response(status: 200), length: hasLength ? 1 : nil, isFinite: !hasLength, at: played.moment)
-        played.connection.receivedEnd(at: played.moment)
-        #expect(played.connection.writeStream([42], at: played.moment) == true)
-        played.connection.endStream(at: played.moment)
+            Response(status: 200), length: hasLength ? 1 : nil, isFinite: !hasLength, at: played.context)
+        played.connection.receivedEnd(at: played.context)
+        #expect(played.connection.writeStream([42], at: played.context) == true)
+        played.connection.endStream(at: played.context)
         #expect(played.connection.output.contains(42) && !played.connection.shouldClose)
-        played.connection.wrote(played.connection.outputCount, at: played.moment)
+        played.connection.wrote(played.connection.outputCount, at: played.context)
         #expect(played.connection.shouldClose)
     }
 
     // MARK: Pipelining
 
     @Test func `H61: a thousand pipelined requests are answered in order, one at a time`() {
-        var played = Played()
+        var played = TestConnection()
         var text = ""
         for number in 0..<1000 { text += "GET /\(number) HTTP/1.1\r\nHost: h\r\n\r\n" }
         played.receive(text)
@@ -150,7 +155,7 @@ struct Played {
     }
 
     @Test func `what waits behind a request under way is bounded`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         var received = 0
@@ -162,25 +167,25 @@ struct Played {
     }
 
     @Test func `the next request is held back while too much output waits`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get + Self.get)
         _ = played.connection.nextRequest()
         played.respond(200, String(repeating: "x", count: 300 * 1024))
         #expect(played.connection.nextRequest() == nil)
-        played.connection.wrote(60 * 1024, at: played.moment)
+        played.connection.wrote(60 * 1024, at: played.context)
         #expect(played.connection.nextRequest() != nil)
     }
 
     // MARK: Deadlines
 
     @Test func `H64: a client that says nothing is closed without a word`() {
-        var played = Played()
+        var played = TestConnection()
         played.expire(after: 10)
         #expect(played.connection.shouldClose && played.sent() == "")
     }
 
     @Test func `H63: a slow head is answered 408 ten seconds after its beginning`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive("GET /a HT")
         played.wait(9)
         played.receive("TP")
@@ -190,7 +195,7 @@ struct Played {
     }
 
     @Test func `between requests a client may wait for 75 seconds, in a head for ten`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         #expect(played.connection.nextRequest() != nil)
         #expect(played.connection.deadline == .never)
@@ -201,7 +206,7 @@ struct Played {
         played.receive("GET")
         played.expire(after: 10)
         #expect(played.sent().hasPrefix("HTTP/1.1 408"))
-        played = Played()
+        played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         played.respond()
@@ -211,46 +216,46 @@ struct Played {
     }
 
     @Test func `H9: a body that pauses is answered 408 after thirty seconds`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.put + "\r\nhel")
         played.expire(after: 30)
         #expect(played.sent().hasPrefix("HTTP/1.1 408"))
     }
 
     @Test func `a body that only drips is answered 408 too`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive("PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
         var seconds = 0
         while seconds < 1000, !played.connection.wantsShutdown {
             played.wait(10)
             seconds += 10
             played.receive("x")
-            played.connection.expire(at: played.moment)
+            played.connection.expire(at: played.context)
             if seconds >= 40 { _ = played.sent() }
         }
         #expect(seconds == 40)
     }
 
     @Test func `H62: a client that takes nothing is dropped, one that takes something is not`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         played.respond(200, String(repeating: "x", count: 1000))
         played.wait(9)
-        played.connection.wrote(1, at: played.moment)
+        played.connection.wrote(1, at: played.context)
         played.expire(after: 10)
         #expect(played.connection.shouldClose && played.connection.outputCount == 0)
     }
 
     @Test func `a client that takes a long answer slowly is not idle`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         played.respond(200, String(repeating: "x", count: 1000))
         for _ in 0..<100 {
             played.wait(5)
-            played.connection.expire(at: played.moment)
-            played.connection.wrote(1, at: played.moment)
+            played.connection.expire(at: played.context)
+            played.connection.wrote(1, at: played.context)
         }
         #expect(!played.connection.shouldClose)
     }
@@ -259,12 +264,12 @@ struct Played {
 
     @Test func `H89: after a refusal reading stops, then lingers for 16 MiB or a second`() {
         for byTime in [true, false] {
-            var played = Played()
+            var played = TestConnection()
             played.receive("PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999\r\n\r\nxxxx")
             #expect(!played.connection.wantsRead && !played.connection.wantsShutdown)
             _ = played.sent()
             #expect(played.connection.wantsShutdown && !played.connection.shouldClose)
-            played.connection.didShutdown(at: played.moment)
+            played.connection.didShutdown(at: played.context)
             #expect(played.connection.wantsRead && !played.connection.wantsShutdown)
             for _ in 0..<16 { played.receive(String(repeating: "x", count: 1 << 20 - 1)) }
             played.receive(String(repeating: "x", count: 15))
@@ -275,25 +280,25 @@ struct Played {
     }
 
     @Test func `a lingering connection closes when the client does`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive("GET /a HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n")
         _ = played.connection.nextRequest()
         played.respond()
         _ = played.sent()
-        played.connection.didShutdown(at: played.moment)
-        played.connection.receivedEnd(at: played.moment)
+        played.connection.didShutdown(at: played.context)
+        played.connection.receivedEnd(at: played.context)
         #expect(played.connection.shouldClose)
     }
 
     @Test func `a finishing server closes idle connections and lets others have their answer`() {
-        var idle = Played()
+        var idle = TestConnection()
         idle.wait(1)
-        idle.connection.finish(at: idle.moment)
+        idle.connection.drain(at: idle.context)
         #expect(idle.connection.wantsShutdown)
-        var busy = Played()
+        var busy = TestConnection()
         busy.receive(Self.get + Self.get)
         _ = busy.connection.nextRequest()
-        busy.connection.finish(at: busy.moment)
+        busy.connection.drain(at: busy.context)
         #expect(!busy.connection.wantsShutdown)
         busy.respond()
         #expect(busy.connection.nextRequest() == nil)
@@ -303,8 +308,8 @@ struct Played {
 
     @Test(arguments: [true, false])
     func `a finishing server answers a request that was on its way`(isFirst: Bool) {
-        func begun() -> Played {
-            var played = Played()
+        func begun() -> TestConnection {
+            var played = TestConnection()
             if !isFirst {
                 played.receive(Self.get)
                 _ = played.connection.nextRequest()
@@ -312,7 +317,7 @@ struct Played {
                 _ = played.sent()
             }
             played.wait(milliseconds: 300)
-            played.connection.finish(at: played.moment)
+            played.connection.drain(at: played.context)
             #expect(!played.connection.wantsShutdown)
             return played
         }
@@ -323,14 +328,14 @@ struct Played {
         #expect(asking.sent().contains("\r\nConnection: close\r\n"))
         #expect(asking.connection.wantsShutdown)
         var silent = begun()
-        #expect(silent.connection.deadline == silent.moment.now + .milliseconds(200))
+        #expect(silent.connection.deadline == silent.context.now + .milliseconds(200))
         silent.wait(milliseconds: 200)
-        silent.connection.expire(at: silent.moment)
+        silent.connection.expire(at: silent.context)
         #expect(silent.connection.wantsShutdown && !silent.connection.shouldClose)
     }
 
     @Test func `H65: what is given up takes no more answers`() {
-        var played = Played()
+        var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
         played.connection.abandon()

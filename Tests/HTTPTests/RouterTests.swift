@@ -100,13 +100,13 @@ import Testing
 
     @Test func `percent-encoding is undone once and done again`() {
         var output: [UInt8] = []
-        Percent.encode(Array("a/b ~\u{e9}%".utf8), into: &output)
+        PercentEncoding.encode(Array("a/b ~\u{e9}%".utf8), into: &output)
         #expect(String(decoding: output, as: UTF8.self) == "a%2Fb%20~%C3%A9%25")
-        #expect(Percent.decode(output[...]) == Array("a/b ~\u{e9}%".utf8))
+        #expect(PercentEncoding.decode(output[...]) == Array("a/b ~\u{e9}%".utf8))
         output = []
-        Percent.encode(Array("a/b".utf8), keepingSlashes: true, into: &output)
+        PercentEncoding.encode(Array("a/b".utf8), keepingSlashes: true, into: &output)
         #expect(String(decoding: output, as: UTF8.self) == "a/b")
-        #expect(Percent.decode(Array("a+b".utf8)[...], plusIsSpace: true) == Array("a b".utf8))
-        #expect(Percent.decode(Array("a+b".utf8)[...]) == Array("a+b".utf8))
+        #expect(PercentEncoding.decode(Array("a+b".utf8)[...], plusIsSpace: true) == Array("a b".utf8))
+        #expect(PercentEncoding.decode(Array("a+b".utf8)[...]) == Array("a+b".utf8))
     }
 }

@@ -20,7 +20,7 @@ import Testing
         "OPTIONS * HTTP/1.1\r\nHost: [::1]:80\r\n\r\n",
     ].map { Array($0.utf8) }
 
-    static let words = [
+    static let text = [
         "\r\n", "\n", "\r", " ", "\t", ":", "\0", "%", "#", "\u{ff}", "Content-Length: 3\r\n",
         "Content-Length: 0\r\n",
         "Transfer-Encoding: chunked\r\n", "Transfer-Encoding: gzip, chunked\r\n", "Connection: close\r\n",
@@ -29,26 +29,26 @@ import Testing
         "\r\n\r\n",
     ].map { Array($0.utf8) }
 
-    static func damaged(_ random: inout SeededGenerator) -> [UInt8] {
+    static func damaged(_ random: inout SeededRandom) -> [UInt8] {
         var bytes: [UInt8] = []
         for _ in 0...random.next(below: 3) { bytes += seeds[Int(random.next(below: UInt64(seeds.count)))] }
         for _ in 0..<random.next(below: 5) {
-            let place = Int(random.next(below: UInt64(bytes.count)))
+            let index = Int(random.next(below: UInt64(bytes.count)))
             switch random.next(below: 5) {
-            case 0: bytes[place] = UInt8(truncatingIfNeeded: random.next())
-            case 1: bytes.remove(at: place)
-            case 2: bytes.insert(contentsOf: words[Int(random.next(below: UInt64(words.count)))], at: place)
-            case 3: bytes[place] ^= 1 << UInt8(random.next(below: 8))
+            case 0: bytes[index] = UInt8(truncatingIfNeeded: random.next())
+            case 1: bytes.remove(at: index)
+            case 2: bytes.insert(contentsOf: text[Int(random.next(below: UInt64(text.count)))], at: index)
+            case 3: bytes[index] ^= 1 << UInt8(random.next(below: 8))
             default:
-                let end = min(bytes.count, place + Int(random.next(below: 40)))
-                bytes.insert(contentsOf: bytes[place..<end], at: Int(random.next(below: UInt64(bytes.count))))
+                let end = min(bytes.count, index + Int(random.next(below: 40)))
+                bytes.insert(contentsOf: bytes[index..<end], at: Int(random.next(below: UInt64(bytes.count))))
             }
             if bytes.isEmpty { bytes = seeds[0] }
         }
         return bytes
     }
 
-    static func cut(_ bytes: [UInt8], _ random: inout SeededGenerator) -> [[UInt8]] {
+    static func cut(_ bytes: [UInt8], _ random: inout SeededRandom) -> [[UInt8]] {
         var segments: [[UInt8]] = []
         var rest = bytes[...]
         let longest = 1 + random.next(below: 60)
@@ -61,7 +61,7 @@ import Testing
     }
 
     @Test(arguments: 0..<8) func `segmentation never changes what happens`(seed: Int) {
-        var random = SeededGenerator(seed: UInt64(seed))
+        var random = SeededRandom(seed: UInt64(seed))
         var tight = Limits()
         (tight.requestLine, tight.fieldLine, tight.head, tight.fieldCount) = (60, 50, 110, 4)
         (tight.body, tight.chunkLine, tight.chunkExtensions, tight.trailers) = (14, 8, 6, 10)

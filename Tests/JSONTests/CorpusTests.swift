@@ -5,11 +5,12 @@ import Testing
 /// The files of JSONTestSuite: `y_` must be accepted, `n_` must be rejected, and `i_` is
 /// implementation-defined and pinned here.
 @Suite struct CorpusTests {
-    static let folder = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
+    static let directory = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
+        .deletingLastPathComponent()
         .appendingPathComponent("../../../shared/corpora/json").standardizedFileURL
 
     static let files =
-        (try? FileManager.default.contentsOfDirectory(atPath: folder.path))?
+        (try? FileManager.default.contentsOfDirectory(atPath: directory.path))?
         .filter { $0.hasSuffix(".json") }.sorted() ?? []
 
     /// Files that the suite accepts and we reject.
@@ -26,7 +27,7 @@ import Testing
     ]
 
     static func verdict(_ file: String) throws -> JSONError? {
-        let text = [UInt8](try Data(contentsOf: folder.appendingPathComponent(file)))
+        let text = [UInt8](try Data(contentsOf: directory.appendingPathComponent(file)))
         var skipError: JSONError?
         do throws(JSONError) {
             var reader = try JSONReader(text)
@@ -59,7 +60,7 @@ import Testing
     @Test(.enabled(if: !files.isEmpty, "the corpus is not beside the repository"))
     func `whatever is accepted survives being written and read again`() throws {
         for file in Self.files {
-            let text = [UInt8](try Data(contentsOf: Self.folder.appendingPathComponent(file)))
+            let text = [UInt8](try Data(contentsOf: Self.directory.appendingPathComponent(file)))
             guard let value = try? JSONValue(parsing: text) else { continue }
             #expect(try JSONValue(parsing: value.serialized()) == value, "\(file)")
             #expect(try JSONValue(parsing: value.serialized(pretty: true)) == value, "\(file)")
@@ -69,7 +70,7 @@ import Testing
     @Test(.enabled(if: !files.isEmpty, "the corpus is not beside the repository"))
     func `no beginning and no damage of a file stops the process`() throws {
         for file in Self.files {
-            let text = [UInt8](try Data(contentsOf: Self.folder.appendingPathComponent(file)))
+            let text = [UInt8](try Data(contentsOf: Self.directory.appendingPathComponent(file)))
             guard text.count < 300 else { continue }
             for end in text.indices {
                 _ = try? JSONValue(parsing: text[..<end])

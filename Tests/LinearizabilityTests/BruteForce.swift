@@ -66,7 +66,7 @@ struct BruteForce {
         _ operation: HistoryOperation, _ store: PlainStore, _ names: Names
     ) -> [(PlainStore, Names)] {
         guard mode == .revisions else { return orderSteps(operation, store, names) }
-        guard case .ok(let told, let seen) = operation.outcome else {
+        guard case .ok(let reported, let seen) = operation.outcome else {
             return revisions(after: store).compactMap { revision in
                 var next = store
                 _ = next.apply(operation.action, at: revision)
@@ -76,13 +76,13 @@ struct BruteForce {
         if operation.changes, operation.pinned == nil {
             return revisions(after: store).compactMap { revision in
                 var next = store
-                return told.fits(next.apply(operation.action, at: revision)) ? (next, names) : nil
+                return reported.fits(next.apply(operation.action, at: revision)) ? (next, names) : nil
             }
         }
         var store = store
-        if let place = operation.pinned {
+        if let index = operation.pinned {
             // Outside writers may have raised the revision, unless the history is exclusive.
-            let before = operation.changes ? place - 1 : place
+            let before = operation.changes ? index - 1 : index
             guard isExclusive ? store.revision == before : store.revision <= before else { return [] }
             store.revision = before
         } else if let seen, operation.freshness == .linearizable {
@@ -91,7 +91,7 @@ struct BruteForce {
             }
             store.revision = seen.rawValue
         }
-        return told.fits(store.apply(operation.action)) ? [(store, names)] : []
+        return reported.fits(store.apply(operation.action)) ? [(store, names)] : []
     }
 
     /// Returns the possible revisions of a write that reports none. Revisions above the highest one mentioned
@@ -108,14 +108,14 @@ struct BruteForce {
         var names = names
         let action = mode == .names ? operation.action.renamed(names.actual) : operation.action
         let actual = next.apply(action)
-        guard case .ok(let told, _) = operation.outcome else {
+        guard case .ok(let reported, _) = operation.outcome else {
             return next == store ? [] : [(next, names)]
         }
-        guard mode == .names else { return told.fits(actual) ? [(next, names)] : [] }
-        if told.revisions.count != actual.revisions.count { return [] }
+        guard mode == .names else { return reported.fits(actual) ? [(next, names)] : [] }
+        if reported.revisions.count != actual.revisions.count { return [] }
         // A condition on a revision that has not been reported yet cannot be checked here, so the generator
         // avoids such histories.
-        for (name, real) in zip(told.revisions, actual.revisions) {
+        for (name, real) in zip(reported.revisions, actual.revisions) {
             guard let name else { continue }
             guard let real else { return [] }
             if names.told[real, default: name] != name || names.actual[name, default: real] != real {
@@ -124,14 +124,14 @@ struct BruteForce {
             names.told[real] = name
             names.actual[name] = real
         }
-        return told.withoutRevisions.fits(actual) ? [(next, names)] : []
+        return reported.withoutRevisions.fits(actual) ? [(next, names)] : []
     }
 }
 
 extension HistoryOperation {
     var isUnknown: Bool { if case .unknown = outcome { true } else { false } }
 
-    var freshness: Freshness {
+    var freshness: Consistency {
         switch action {
         case .get(_, let freshness), .list(_, let freshness): freshness
         default: .linearizable
@@ -140,12 +140,12 @@ extension HistoryOperation {
 
     /// Whether the response reports a change.
     var changes: Bool {
-        guard case .ok(let answer, _) = outcome else { return false }
-        return switch answer {
+        guard case .ok(let response, _) = outcome else { return false }
+        return switch response {
         case .written, .incremented: true
         case .deleted(let count, _): count > 0
         case .batch(let results): results.contains { $0 != .exists }
-        case .transaction(let answer, _): !isDry && answer.changes
+        case .transaction(let response, _): !isDry && response.changes
         default: false
         }
     }
@@ -154,8 +154,8 @@ extension HistoryOperation {
 
     /// The revision that fixes the operation's position.
     var pinned: UInt64? {
-        guard case .ok(let answer, let seen) = outcome else { return nil }
-        if changes { return answer.made }
+        guard case .ok(let response, let seen) = outcome else { return nil }
+        if changes { return response.made }
         switch freshness {
         case .at(let revision):
             // A response that reflects a different revision than requested has no valid position.
@@ -166,8 +166,8 @@ extension HistoryOperation {
     }
 
     var allRevisions: [UInt64] {
-        guard case .ok(let answer, let seen) = outcome else { return [] }
-        return answer.revisions.compactMap { $0 } + (seen.map { [$0.rawValue] } ?? [])
+        guard case .ok(let response, let seen) = outcome else { return [] }
+        return response.revisions.compactMap { $0 } + (seen.map { [$0.rawValue] } ?? [])
     }
 }
 
@@ -196,7 +196,7 @@ extension HistoryOperation.Action {
     }
 }
 
-extension HistoryOperation.Answer {
+extension HistoryOperation.Response {
     /// The revision that the write created, if reported.
     var made: UInt64? {
         switch self {
@@ -205,55 +205,55 @@ extension HistoryOperation.Answer {
         case .batch(let results):
             for case .written(let revision?) in results { return revision.rawValue }
             return nil
-        case .transaction(let answer, let revision):
-            return revision?.rawValue ?? answer.results.lazy.compactMap(\.made).first
+        case .transaction(let response, let revision):
+            return revision?.rawValue ?? response.results.lazy.compactMap(\.made).first
         default: return nil
         }
     }
 
     /// All revisions in order, with nil for those not reported.
     var revisions: [UInt64?] {
-        func of(_ sighting: HistoryOperation.Sighting) -> [UInt64?] {
-            [sighting.revision?.rawValue, sighting.createRevision?.rawValue]
+        func of(_ observed: HistoryOperation.ObservedValue) -> [UInt64?] {
+            [observed.revision?.rawValue, observed.createRevision?.rawValue]
         }
         return switch self {
         case .absent: []
-        case .found(let sighting): of(sighting)
-        case .items(let items): items.flatMap { of($0.sighting) }
+        case .found(let observed): of(observed)
+        case .items(let items): items.flatMap { of($0.observed) }
         case .written(let revision, let created, _): [revision?.rawValue, created?.rawValue]
         case .deleted(let count, let revision): count > 0 ? [revision?.rawValue] : []
         case .incremented(_, let revision, _): [revision?.rawValue]
         case .batch(let results):
             results.map { if case .written(let revision) = $0 { revision?.rawValue } else { nil } }
-        case .refused(.condition(.revision(let revision))): [revision.rawValue]
-        case .refused(.conditions(let failed)): failed.map(\.revision)
-        case .refused: []
-        case .transaction(let answer, let revision):
-            [revision?.rawValue] + answer.failed.map(\.revision) + answer.results.flatMap(\.revisions)
+        case .rejected(.condition(.revision(let revision))): [revision.rawValue]
+        case .rejected(.conditions(let failed)): failed.map(\.revision)
+        case .rejected: []
+        case .transaction(let response, let revision):
+            [revision?.rawValue] + response.failed.map(\.revision) + response.results.flatMap(\.revisions)
         }
     }
 
     /// The response with all revisions removed.
-    var withoutRevisions: HistoryOperation.Answer {
-        func strip(_ sighting: HistoryOperation.Sighting) -> HistoryOperation.Sighting {
-            HistoryOperation.Sighting(value: sighting.value, version: sighting.version)
+    var withoutRevisions: HistoryOperation.Response {
+        func strip(_ observed: HistoryOperation.ObservedValue) -> HistoryOperation.ObservedValue {
+            HistoryOperation.ObservedValue(value: observed.value, version: observed.version)
         }
         return switch self {
         case .absent: self
-        case .found(let sighting): .found(strip(sighting))
+        case .found(let observed): .found(strip(observed))
         case .items(let items):
-            .items(items.map { HistoryOperation.Item(key: $0.key, strip($0.sighting)) })
+            .items(items.map { HistoryOperation.Item(key: $0.key, strip($0.observed)) })
         case .written(_, _, let version): .written(version: version)
         case .deleted(let count, _): .deleted(count)
         case .incremented(let sum, _, let version): .incremented(sum, version: version)
         case .batch(let results): .batch(results.map { $0 == .exists ? .exists : .written(nil) })
-        case .refused(.condition(.revision)): .refused(.condition(.untold))
-        case .refused(.conditions): .refused(.conditions([]))
-        case .refused: self
-        case .transaction(let answer, _):
+        case .rejected(.condition(.revision)): .rejected(.condition(.unreported))
+        case .rejected(.conditions): .rejected(.conditions([]))
+        case .rejected: self
+        case .transaction(let response, _):
             .transaction(
-                HistoryOperation.TransactionAnswer(
-                    succeeded: answer.succeeded, results: answer.results.map(\.withoutRevisions)))
+                HistoryOperation.TransactionResponse(
+                    succeeded: response.succeeded, results: response.results.map(\.withoutRevisions)))
         }
     }
 }

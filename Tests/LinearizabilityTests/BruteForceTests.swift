@@ -21,7 +21,7 @@ import Testing
     }
 
     private static func history(_ options: Generator.Options, _ seed: UInt64) -> History {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         return Mutation.mutated(Generator.history(options, seed: seed), &random)
     }
 
@@ -34,29 +34,29 @@ import Testing
 
     @Test func `the pair says what brute force says`() {
         let count = Self.trials ?? 250
-        var figures = Figures()
+        var stats = Stats()
         for seed in 0..<count {
             var options = Self.options(seed)
             options.isRegister = seed % 7 == 6
             options.past = 10
             let history = Self.history(options, seed)
             let isGood = BruteForce.isLinearizable(history, .revisions)
-            let judgement = judge(history, shortening: 0)
-            figures.add(isGood, judgement)
-            expect(judgement.verdict, isGood, history, seed)
+            let verdicts = checkHistory(history, shortening: 0)
+            stats.add(isGood, verdicts)
+            expect(verdicts.verdict, isGood, history, seed)
             // Neither checker rejects a valid history, and they never contradict each other.
             if isGood {
-                #expect(!judgement.revisions.isViolation && !judgement.search.isViolation, "seed \(seed)")
+                #expect(!verdicts.revisions.isViolation && !verdicts.search.isViolation, "seed \(seed)")
                 #expect(!checkLinearizability(history, scope: .whole, shortening: 0).isViolation)
             }
-            #expect(judgement.agreement != .contradiction, "seed \(seed)")
+            #expect(verdicts.agreement != .contradiction, "seed \(seed)")
             // The replay alone is exact whenever it reaches a verdict.
-            if case .undecided(.budget) = judgement.revisions {
+            if case .undecided(.budget) = verdicts.revisions {
                 Issue.record("seed \(seed): the replay is in doubt")
             }
         }
-        print(figures.text)
-        #expect(figures.bad > count / 10 && figures.bad < count * 9 / 10)
+        print(stats.text)
+        #expect(stats.bad > count / 10 && stats.bad < count * 9 / 10)
     }
 
     @Test func `the search agrees with brute force on registers`() {
@@ -122,7 +122,7 @@ import Testing
 }
 
 /// Counts the violations that each checker found.
-private struct Figures {
+private struct Stats {
     private(set) var all: UInt64 = 0
     private(set) var bad: UInt64 = 0
     private var byReplay = 0
@@ -130,14 +130,14 @@ private struct Figures {
     private var byBoth = 0
     private var byRemainder = 0
 
-    mutating func add(_ isGood: Bool, _ judgement: Judgement) {
+    mutating func add(_ isGood: Bool, _ verdicts: CombinedVerdict) {
         all += 1
         if !isGood { bad += 1 }
-        switch (judgement.revisions.isViolation, judgement.search.isViolation) {
+        switch (verdicts.revisions.isViolation, verdicts.search.isViolation) {
         case (true, true): byBoth += 1
         case (true, false): byReplay += 1
         case (false, true): bySearch += 1
-        case (false, false): if judgement.verdict.isViolation { byRemainder += 1 }
+        case (false, false): if verdicts.verdict.isViolation { byRemainder += 1 }
         }
     }
 

@@ -5,7 +5,7 @@ import Testing
 /// Histories small enough to verify by inspection.
 @Suite struct CheckerTests {
     @Test func `an empty history is linearizable`() {
-        #expect(judge(History([])).verdict == .linearizable)
+        #expect(checkHistory(History([])).verdict == .linearizable)
     }
 
     @Test func `a read may see a write that overlaps it, or not`() {
@@ -13,7 +13,7 @@ import Testing
             var script = Script()
             script.put(0, 0...10, "a", "1", 2)
             script.get(1, 5...8, "a", value, value == nil ? nil : 2, at: value == nil ? 1 : 2)
-            #expect(judge(script.history).verdict == .linearizable)
+            #expect(checkHistory(script.history).verdict == .linearizable)
         }
     }
 
@@ -21,10 +21,10 @@ import Testing
         var script = Script()
         script.put(0, 0...10, "a", "1", 2)
         let read = script.get(1, 11...12, "a", nil, at: 1)
-        let judgement = judge(script.history)
-        #expect(judgement.agreement == .agreed)
-        #expect(judgement.revisions.counterexample?.kind == .order)
-        let example = try #require(judgement.search.counterexample)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.agreement == .agreed)
+        #expect(verdicts.revisions.counterexample?.kind == .order)
+        let example = try #require(verdicts.search.counterexample)
         #expect(example.kind == .answer && example.culprit == read)
         #expect(example.alternatives == ["\"1\""])
     }
@@ -44,7 +44,7 @@ import Testing
         var script = Script()
         script.put(0, 0...10, "a", "1", 2)
         script.get(1, 10...20, "a", nil, at: 1)
-        #expect(judge(script.history).verdict == .linearizable)
+        #expect(checkHistory(script.history).verdict == .linearizable)
     }
 
     @Test func `a write of unknown outcome may take effect at any later time, but once`() {
@@ -53,19 +53,19 @@ import Testing
         script.get(1, 20...30, "a", nil, at: 1)
         script.put(1, 40...50, "a", "1", 2)
         script.get(1, 60...70, "a", "late", 3, at: 3)
-        #expect(judge(script.history).verdict == .linearizable)
+        #expect(checkHistory(script.history).verdict == .linearizable)
         script.put(1, 80...90, "a", "2", 4)
         script.get(1, 100...110, "a", "late", 5, at: 5)
-        let judgement = judge(script.history)
-        #expect(judgement.revisions.isViolation && judgement.search.isViolation)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
     }
 
     @Test func `a write of unknown outcome does not take effect before it was sent`() {
         var script = Script()
         script.get(1, 0...10, "a", "early", 2, at: 2)
         script.add(0, 20...30, .put(bytes("a"), value: bytes("early")), .unknown("timeout"))
-        let judgement = judge(script.history)
-        #expect(judgement.revisions.isViolation && judgement.search.isViolation)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
     }
 
     @Test func `a write that was labelled as not applied and shows up is the one to blame`() throws {
@@ -73,8 +73,8 @@ import Testing
         let liar = script.add(0, 0...10, .put(bytes("a"), value: bytes("x")), .failed("no_leader"))
         script.put(1, 20...30, "a", "1", 2)
         script.get(1, 40...50, "a", "x", 3, at: 3)
-        let judgement = judge(script.history)
-        for verdict in [judgement.revisions, judgement.search] {
+        let verdicts = checkHistory(script.history)
+        for verdict in [verdicts.revisions, verdicts.search] {
             let example = try #require(verdict.counterexample)
             #expect(example.kind == .label && example.culprit == liar)
         }
@@ -84,10 +84,10 @@ import Testing
         var script = Script()
         script.put(0, 0...10, "a", "1", 2, version: 1)
         script.put(0, 20...30, "a", "2", 5, version: 3)
-        let judgement = judge(script.history)
-        #expect(judgement.revisions.isViolation && judgement.search.isViolation)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
         script.add(1, 12...14, .put(bytes("a"), value: bytes("?")), .unknown(""))
-        #expect(judge(script.history).verdict == .linearizable)
+        #expect(checkHistory(script.history).verdict == .linearizable)
     }
 
     @Test func `there must be a free revision for a hidden write`() {
@@ -95,9 +95,9 @@ import Testing
         script.put(0, 0...10, "a", "1", 2, version: 1)
         script.put(0, 20...30, "a", "2", 3, version: 3)
         script.add(1, 12...14, .put(bytes("a"), value: bytes("?")), .unknown(""))
-        let judgement = judge(script.history)
-        #expect(judgement.revisions.isViolation)
-        #expect(judgement.search == .linearizable && judgement.agreement == .revisionsAlone)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.revisions.isViolation)
+        #expect(verdicts.search == .linearizable && verdicts.agreement == .revisionsAlone)
     }
 
     @Test func `two writes of one revision are a violation`() {
@@ -150,9 +150,9 @@ import Testing
             script.put(0, 20...30, "a", "2", 3)
             let seen = UInt64(revision)
             script.get(1, 40...50, "a", value, seen, at: seen, .stale)
-            let judgement = judge(script.history)
-            #expect(judgement.verdict.isViolation != isGood, "\(value) at \(revision)")
-            #expect(judgement.search == .linearizable)
+            let verdicts = checkHistory(script.history)
+            #expect(verdicts.verdict.isViolation != isGood, "\(value) at \(revision)")
+            #expect(verdicts.search == .linearizable)
         }
     }
 
@@ -182,14 +182,14 @@ import Testing
                 Int(step), time...time + 15, .increment(bytes("n"), by: 2),
                 .ok(.incremented(2 * step + 2, revision: Revision(UInt64(step) + 2))))
         }
-        #expect(judge(script.history).verdict == .linearizable)
+        #expect(checkHistory(script.history).verdict == .linearizable)
         script.add(9, 200...210, .increment(bytes("n"), by: 2), .ok(.incremented(10, revision: Revision(9))))
-        let judgement = judge(script.history)
-        #expect(judgement.revisions.isViolation && judgement.search.isViolation)
+        let verdicts = checkHistory(script.history)
+        #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
     }
 
     @Test func `an answer of the wrong form is a violation`() {
-        let answers: [(HistoryOperation.Action, HistoryOperation.Answer)] = [
+        let responses: [(HistoryOperation.Action, HistoryOperation.Response)] = [
             (.get(bytes("a")), .deleted(1)),
             (.delete(bytes("a")), .deleted(2)),
             (.list(.prefix(bytes("a"))), .items([.init(key: bytes("b"), .init())])),
@@ -201,9 +201,9 @@ import Testing
             (.batch([.init(key: bytes("a"), value: [])]), .batch([.exists])),
             (.put(bytes("a"), value: []), .written(revision: Revision(1 << 60))),
         ]
-        for (action, answer) in answers {
+        for (action, response) in responses {
             var script = Script()
-            script.add(0, 0...1, action, .ok(answer))
+            script.add(0, 0...1, action, .ok(response))
             #expect(checkRevisions(script.history).counterexample?.kind == .malformedAnswer, "\(action)")
             #expect(
                 checkLinearizability(script.history).counterexample?.kind == .malformedAnswer, "\(action)")
@@ -227,6 +227,6 @@ import Testing
         recorder.finish(put, .ok(.written(revision: Revision(2))), at: 5)
         let get = recorder.invoke(.get(bytes("a")), client: 0, at: 5)
         recorder.finish(get, .ok(.absent, at: Revision(1)), at: 5)
-        #expect(judge(recorder.history).verdict.isViolation)
+        #expect(checkHistory(recorder.history).verdict.isViolation)
     }
 }

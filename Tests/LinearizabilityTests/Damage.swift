@@ -6,7 +6,7 @@ import Primitives
 enum Damage: String, CaseIterable {
     case dropped, swapped, stale, duplicate, lostCondition, splitTimeline, label
 
-    func apply(_ history: History, _ random: inout SeededGenerator) -> History? {
+    func apply(_ history: History, _ random: inout SeededRandom) -> History? {
         switch self {
         case .dropped: Damage.drop(history, &random)
         case .swapped: Damage.swap(history, &random)
@@ -23,19 +23,19 @@ enum Damage: String, CaseIterable {
     private struct Read {
         var index: Int
         var key: [UInt8]
-        var sighting: HistoryOperation.Sighting
+        var observed: HistoryOperation.ObservedValue
         var operation: HistoryOperation
-        var value: [UInt8] { sighting.value! }
+        var value: [UInt8] { observed.value! }
     }
 
     /// Returns the linearizable gets that found a value written by a put.
     private static func reads(_ history: History) -> [Read] {
         history.operations.enumerated().compactMap { index, operation in
             guard case .get(let key, .linearizable) = operation.action,
-                case .ok(.found(let sighting), _) = operation.outcome,
-                writer(of: sighting.value!, key, history) != nil
+                case .ok(.found(let observed), _) = operation.outcome,
+                writer(of: observed.value!, key, history) != nil
             else { return nil }
-            return Read(index: index, key: key, sighting: sighting, operation: operation)
+            return Read(index: index, key: key, observed: observed, operation: operation)
         }
     }
 
@@ -54,7 +54,7 @@ enum Damage: String, CaseIterable {
             operations, isExclusive: history.isExclusive, startRevision: history.startRevision)
     }
 
-    private static func pick<Element>(_ list: [Element], _ random: inout SeededGenerator) -> Element? {
+    private static func pick<Element>(_ list: [Element], _ random: inout SeededRandom) -> Element? {
         list.isEmpty ? nil : list[Int(random.next(below: UInt64(list.count)))]
     }
 
@@ -73,14 +73,14 @@ enum Damage: String, CaseIterable {
     // MARK: Kinds of damage
 
     /// Removes the write of a value that was read.
-    private static func drop(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func drop(_ history: History, _ random: inout SeededRandom) -> History? {
         guard let read = pick(reads(history), &random), let writer = writer(of: read.value, read.key, history)
         else { return nil }
         return replacing(history) { $0.remove(at: writer) }
     }
 
     /// Makes two consecutive reads of one key see their values in the wrong order.
-    private static func swap(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func swap(_ history: History, _ random: inout SeededRandom) -> History? {
         let reads = reads(history)
         var pairs: [(Read, Read)] = []
         for first in reads {
@@ -99,36 +99,36 @@ enum Damage: String, CaseIterable {
     }
 
     /// Adds a final read that sees an overwritten value.
-    private static func makeStale(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func makeStale(_ history: History, _ random: inout SeededRandom) -> History? {
         let reads = reads(history)
         let olds = reads.filter { read in
             reads.contains { later in
                 later.key == read.key && later.value != read.value
-                    && later.sighting.revision! > read.sighting.revision!
+                    && later.observed.revision! > read.observed.revision!
             }
         }
         guard let old = pick(olds, &random) else { return nil }
         return replacing(history) {
-            $0.append(appended(history, .get(old.key), .ok(.found(old.sighting))))
+            $0.append(appended(history, .get(old.key), .ok(.found(old.observed))))
         }
     }
 
     /// Makes a write appear to apply twice: its value reappears at a later revision after being overwritten.
-    private static func duplicate(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func duplicate(_ history: History, _ random: inout SeededRandom) -> History? {
         guard let stale = makeStale(history, &random), var last = stale.operations.last,
-            case .get(let key, _) = last.action, case .ok(.found(var sighting), _) = last.outcome
+            case .get(let key, _) = last.action, case .ok(.found(var observed), _) = last.outcome
         else { return nil }
         let highest = history.operations.flatMap(\.allRevisions).max() ?? 1
-        sighting.revision = Revision(highest + 1)
-        sighting.createRevision = nil
-        sighting.version = nil
-        last.outcome = .ok(.found(sighting), at: Revision(highest + 1))
+        observed.revision = Revision(highest + 1)
+        observed.createRevision = nil
+        observed.version = nil
+        last.outcome = .ok(.found(observed), at: Revision(highest + 1))
         last.action = .get(key)
         return replacing(stale) { $0[$0.count - 1] = last }
     }
 
     /// Makes two puts succeed that are conditional on the same revision.
-    private static func loseCondition(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func loseCondition(_ history: History, _ random: inout SeededRandom) -> History? {
         let winners = history.operations.filter { operation in
             if case .put(_, _, .revision) = operation.action { operation.changes } else { false }
         }
@@ -151,7 +151,8 @@ enum Damage: String, CaseIterable {
         func value(_ text: String) -> [UInt8] { Array(text.utf8) }
         func seen(_ text: String, _ step: UInt64) -> HistoryOperation.Outcome {
             .ok(
-                .found(HistoryOperation.Sighting(value: value(text), revision: Revision(highest + step))),
+                .found(
+                    HistoryOperation.ObservedValue(value: value(text), revision: Revision(highest + step))),
                 at: Revision(highest + 2))
         }
         return replacing(history) { operations in
@@ -169,7 +170,7 @@ enum Damage: String, CaseIterable {
     }
 
     /// Reports an observed write as not applied.
-    private static func lie(_ history: History, _ random: inout SeededGenerator) -> History? {
+    private static func lie(_ history: History, _ random: inout SeededRandom) -> History? {
         guard let read = pick(reads(history), &random), let writer = writer(of: read.value, read.key, history)
         else { return nil }
         return replacing(history) { operations in

@@ -20,7 +20,7 @@ import Testing
     func `no operation of the evidence can be left out`(damage: Damage) throws {
         var count = 0
         for seed in 0..<40 as Range<UInt64> where count < 3 {
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             guard let history = damage.apply(Self.history(seed), &random),
                 let example = checkLinearizability(history).counterexample, example.kind == .answer
             else { continue }
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func `the work on the evidence has a limit, which the evidence tells`() throws {
-        var random = SeededGenerator(seed: 5)
+        var random = SeededRandom(seed: 5)
         let history = try #require(Damage.stale.apply(Self.history(5, operations: 150), &random))
         let whole = try #require(checkLinearizability(history, shortening: 0).counterexample)
         let part = try #require(checkLinearizability(history, shortening: 200).counterexample)

@@ -24,14 +24,14 @@ import Testing
                 .list(.range(start: [], end: key)),
                 .ok(.items([.init(key: bytes("k"), .init())]), at: Revision(3))
             ),
-            (.put(key, value: [], if: .value([0xfd])), .ok(.refused(.condition(.untold)))),
-            (.put(key, value: [], if: .revision(Revision(4))), .ok(.refused(.condition(.absent)))),
-            (.put(key, value: [], if: .exists), .ok(.refused(.condition(.revision(Revision(9)))))),
-            (.delete(key, if: .absent, mustExist: true), .ok(.refused(.notFound))),
+            (.put(key, value: [], if: .value([0xfd])), .ok(.rejected(.condition(.unreported)))),
+            (.put(key, value: [], if: .revision(Revision(4))), .ok(.rejected(.condition(.absent)))),
+            (.put(key, value: [], if: .exists), .ok(.rejected(.condition(.revision(Revision(9)))))),
+            (.delete(key, if: .absent, mustExist: true), .ok(.rejected(.notFound))),
             (.delete(key), .ok(.deleted(0), at: Revision(3))),
             (.deleteRange(.prefix(key)), .ok(.deleted(3, revision: Revision(8)))),
-            (.increment(key, by: -3), .ok(.refused(.notAnInteger))),
-            (.increment(key, by: .max), .ok(.refused(.overflow))),
+            (.increment(key, by: -3), .ok(.rejected(.notAnInteger))),
+            (.increment(key, by: .max), .ok(.rejected(.overflow))),
             (.increment(key, by: 1), .ok(.incremented(.min, version: 3))),
             (
                 .batch([.init(key: key, value: key), .init(key: bytes("k"), value: [])], createOnly: true),
@@ -41,8 +41,8 @@ import Testing
             (.put(key, value: key), .failed("no_leader")),
             (.put(key, value: key), .unknown("")),
         ]
-        for (place, (action, outcome)) in all.enumerated() {
-            script.add(place, Int64(place)...Int64(place + 5), action, outcome)
+        for (index, (action, outcome)) in all.enumerated() {
+            script.add(index, Int64(index)...Int64(index + 5), action, outcome)
         }
         #expect(try History(parsing: script.history.encode()) == script.history)
     }
@@ -123,7 +123,7 @@ import Testing
 
     @Test func `no damage of a file stops the process`() throws {
         let text = Generator.history(Generator.Options(), seed: 1).encode()
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         for _ in 0..<500 {
             var damaged = text
             for _ in 0..<3 {

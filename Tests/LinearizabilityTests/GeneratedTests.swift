@@ -22,10 +22,10 @@ import Testing
             options.operations = 20 + Int(seed / 3 % 8) * (Self.trials == nil ? 6 : 25)
             options.past = 5
             options.usesRanges = seed % 3 != 0
-            let judgement = judge(Generator.history(options, seed: seed), shortening: 0)
-            #expect(judgement.agreement == .agreed || judgement.agreement == .oneUndecided, "seed \(seed)")
-            #expect(judgement.verdict == .linearizable, "seed \(seed)")
-            if let example = judgement.verdict.counterexample { Issue.record("\(example.reason)") }
+            let verdicts = checkHistory(Generator.history(options, seed: seed), shortening: 0)
+            #expect(verdicts.agreement == .agreed || verdicts.agreement == .oneUndecided, "seed \(seed)")
+            #expect(verdicts.verdict == .linearizable, "seed \(seed)")
+            if let example = verdicts.verdict.counterexample { Issue.record("\(example.reason)") }
         }
     }
 
@@ -54,7 +54,7 @@ import Testing
     func `damage is found by both checkers`(damage: Damage) throws {
         var count = 0
         for seed in 1000..<1200 as Range<UInt64> where count < 3 {
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             var options = Self.options(seed)
             options.operations = 40
             // An increment or delete with an unknown outcome could explain the injected damage.
@@ -64,10 +64,10 @@ import Testing
                 continue
             }
             count += 1
-            let judgement = judge(history)
-            #expect(judgement.agreement == .agreed, "seed \(seed)")
-            let example = try #require(judgement.revisions.counterexample, "seed \(seed)")
-            let searched = try #require(judgement.search.counterexample, "seed \(seed)")
+            let verdicts = checkHistory(history)
+            #expect(verdicts.agreement == .agreed, "seed \(seed)")
+            let example = try #require(verdicts.revisions.counterexample, "seed \(seed)")
+            let searched = try #require(verdicts.search.counterexample, "seed \(seed)")
             #expect(example.operations.count <= 12 && searched.operations.count <= 12, "seed \(seed)")
             if damage == .label { #expect(example.kind == .label && searched.kind == .label, "seed \(seed)") }
             let evidence = History(searched.operations, isExclusive: false)

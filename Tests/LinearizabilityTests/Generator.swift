@@ -33,7 +33,7 @@ struct Generator {
     private struct Client {
         var id: Int
         var operation: Int?
-        var answer: (HistoryOperation.Answer, UInt64)?
+        var response: (HistoryOperation.Response, UInt64)?
         var isApplied = false
         var willBeUnknown = false
         var willFail = false
@@ -42,7 +42,7 @@ struct Generator {
     }
 
     private let options: Options
-    private var random: SeededGenerator
+    private var random: SeededRandom
     private var store = PlainStore()
     private var past: [PlainStore] = []
     private var clients: [Client]
@@ -60,7 +60,7 @@ struct Generator {
 
     private init(_ options: Options, seed: UInt64) {
         self.options = options
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
         clients = (0..<options.clients).map { Client(id: $0) }
         recorder = HistoryRecorder(isExclusive: options.isExclusive)
         past = [store]
@@ -69,50 +69,50 @@ struct Generator {
     private mutating func run() -> History {
         while recorder.count < options.operations || clients.contains(where: { $0.operation != nil }) {
             time += 10
-            if chance(options.isExclusive ? 0 : 10) { store.revision += 1; past.append(store) }
-            if !adrift.isEmpty, chance(10) { apply(adrift: Int(random.next(below: UInt64(adrift.count)))) }
-            let place = Int(random.next(below: UInt64(clients.count)))
-            step(place)
+            if random(options.isExclusive ? 0 : 10) { store.revision += 1; past.append(store) }
+            if !adrift.isEmpty, random(10) { apply(adrift: Int(random.next(below: UInt64(adrift.count)))) }
+            let index = Int(random.next(below: UInt64(clients.count)))
+            step(index)
         }
         return options.isRegister ? recorder.history.withoutRevisions : recorder.history
     }
 
-    private mutating func step(_ place: Int) {
-        guard let operation = clients[place].operation else {
-            if recorder.count < options.operations, !chance(options.idle) { invoke(place) }
+    private mutating func step(_ index: Int) {
+        guard let operation = clients[index].operation else {
+            if recorder.count < options.operations, !random(options.idle) { invoke(index) }
             return
         }
-        if clients[place].willFail {
-            clients[place].willFail = false
-            clients[place].operation = nil
+        if clients[index].willFail {
+            clients[index].willFail = false
+            clients[index].operation = nil
             return recorder.finish(operation, .failed("no_leader"), at: time)
         }
-        if !clients[place].isApplied {
-            if clients[place].willBeUnknown, chance(50) {
+        if !clients[index].isApplied {
+            if clients[index].willBeUnknown, random(50) {
                 adrift.append(operation)
-                return giveUp(place, operation)
+                return giveUp(index, operation)
             }
-            if chance(options.idle) { return }
-            clients[place].answer = carryOut(operation)
-            clients[place].isApplied = true
+            if random(options.idle) { return }
+            clients[index].response = apply(operation)
+            clients[index].isApplied = true
             return
         }
-        if chance(options.idle) { return }
-        if clients[place].willBeUnknown { return giveUp(place, operation) }
-        finish(place, operation)
+        if random(options.idle) { return }
+        if clients[index].willBeUnknown { return giveUp(index, operation) }
+        finish(index, operation)
     }
 
-    private mutating func giveUp(_ place: Int, _ operation: Int) {
-        clients[place].operation = nil
+    private mutating func giveUp(_ index: Int, _ operation: Int) {
+        clients[index].operation = nil
         recorder.finish(operation, .unknown("timeout"), at: time)
     }
 
-    private mutating func apply(adrift place: Int) {
-        let operation = adrift.remove(at: place)
-        _ = carryOut(operation)
+    private mutating func apply(adrift index: Int) {
+        let operation = adrift.remove(at: index)
+        _ = apply(operation)
     }
 
-    private mutating func carryOut(_ operation: Int) -> (HistoryOperation.Answer, UInt64) {
+    private mutating func apply(_ operation: Int) -> (HistoryOperation.Response, UInt64) {
         switch actions[operation] {
         case .get(_, .stale), .list(_, .stale):
             var old = past[Int(random.next(below: UInt64(past.count)))]
@@ -124,53 +124,53 @@ struct Generator {
             return (old.apply(actions[operation]), old.revision)
         default:
             let before = store.revision
-            let answer = store.apply(actions[operation])
+            let response = store.apply(actions[operation])
             if store.revision != before { past.append(store) }
-            return (answer, store.revision)
+            return (response, store.revision)
         }
     }
 
-    private mutating func finish(_ place: Int, _ operation: Int) {
-        guard let (answer, revision) = clients[place].answer else { preconditionFailure() }
-        clients[place].operation = nil
+    private mutating func finish(_ index: Int, _ operation: Int) {
+        guard let (response, revision) = clients[index].response else { preconditionFailure() }
+        clients[index].operation = nil
         var seen: Revision? = Revision(revision)
-        switch answer {
-        case .written, .incremented, .batch, .refused: seen = nil
+        switch response {
+        case .written, .incremented, .batch, .rejected: seen = nil
         case .deleted(let count, _): if count > 0 { seen = nil }
-        case .transaction: if answer.hasMade, !actions[operation].isRead { seen = nil }
+        case .transaction: if response.hasMade, !actions[operation].isRead { seen = nil }
         case .absent, .found, .items: break
         }
-        recorder.finish(operation, .ok(answer, at: seen), at: time)
-        switch (actions[operation], answer) {
-        case (.get(let key, _), .found(let sighting)):
-            clients[place].seen[key] = (sighting.value ?? [], sighting.revision?.rawValue ?? 0)
+        recorder.finish(operation, .ok(response, at: seen), at: time)
+        switch (actions[operation], response) {
+        case (.get(let key, _), .found(let observed)):
+            clients[index].seen[key] = (observed.value ?? [], observed.revision?.rawValue ?? 0)
         case (.put(let key, let value, _), .written(let revision, _, _)):
-            clients[place].seen[key] = (value, revision?.rawValue ?? 0)
+            clients[index].seen[key] = (value, revision?.rawValue ?? 0)
         default: break
         }
     }
 
     // MARK: Choosing operations
 
-    private mutating func invoke(_ place: Int) {
-        let action = action(clients[place])
-        clients[place].operation = recorder.invoke(action, client: place, node: "n\(place % 3 + 1)", at: time)
+    private mutating func invoke(_ index: Int) {
+        let action = action(clients[index])
+        clients[index].operation = recorder.invoke(action, client: index, node: "n\(index % 3 + 1)", at: time)
         actions.append(action)
-        clients[place].isApplied = false
+        clients[index].isApplied = false
         let isWrite = !action.isRead
-        clients[place].willFail = isWrite && chance(options.failed)
-        clients[place].willBeUnknown = isWrite && !clients[place].willFail && chance(options.unknown)
+        clients[index].willFail = isWrite && random(options.failed)
+        clients[index].willBeUnknown = isWrite && !clients[index].willFail && random(options.unknown)
     }
 
     private mutating func action(_ client: Client) -> HistoryOperation.Action {
-        if options.transactions > 0, chance(options.transactions) {
-            var draw = TransactionDraw(options: options, random: random, values: values)
+        if options.transactions > 0, random(options.transactions) {
+            var draw = TransactionGenerator(options: options, random: random, values: values)
             defer { (random, values) = (draw.random, draw.values) }
             return draw.action(revision: store.revision)
         }
         let key = Array("k\(random.next(below: UInt64(options.keys)))".utf8)
-        var freshness: HistoryOperation.Freshness = chance(options.stale) ? .stale : .linearizable
-        if options.past > 0, !options.isRegister, chance(options.past) {
+        var freshness: HistoryOperation.Consistency = random(options.stale) ? .stale : .linearizable
+        if options.past > 0, !options.isRegister, random(options.past) {
             freshness = .at(Revision(past[Int(random.next(below: UInt64(past.count)))].revision))
         }
         switch random.next(below: 100) {
@@ -185,8 +185,8 @@ struct Generator {
                     HistoryOperation.Put(key: key, value: value()),
                     HistoryOperation.Put(key: other, value: value()),
                 ],
-                createOnly: chance(40))
-        case 56..<64: return .delete(key, if: condition(client, key), mustExist: chance(20))
+                createOnly: random(40))
+        case 56..<64: return .delete(key, if: condition(client, key), mustExist: random(20))
         case 64..<80: return .put(key, value: value(), if: condition(client, key) ?? .absent)
         default: return .put(key, value: value())
         }
@@ -208,7 +208,7 @@ struct Generator {
         return Array("\(options.isUnique ? UInt64(values) : random.next(below: 4))".utf8)
     }
 
-    private mutating func chance(_ percent: Int) -> Bool { random.next(below: 100) < UInt64(percent) }
+    private mutating func random(_ percent: Int) -> Bool { random.next(below: 100) < UInt64(percent) }
 }
 
 extension History {
@@ -217,29 +217,30 @@ extension History {
         History(
             operations.map { operation in
                 var operation = operation
-                if case .ok(let answer, _) = operation.outcome {
-                    operation.outcome = .ok(answer.withoutRevisions.withoutVersions)
+                if case .ok(let response, _) = operation.outcome {
+                    operation.outcome = .ok(response.withoutRevisions.withoutVersions)
                 }
                 return operation
             }, isExclusive: isExclusive)
     }
 }
 
-extension HistoryOperation.Answer {
-    var withoutVersions: HistoryOperation.Answer {
+extension HistoryOperation.Response {
+    var withoutVersions: HistoryOperation.Response {
         switch self {
-        case .found(let sighting): .found(HistoryOperation.Sighting(value: sighting.value))
+        case .found(let observed): .found(HistoryOperation.ObservedValue(value: observed.value))
         case .items(let items):
             .items(
                 items.map {
-                    HistoryOperation.Item(key: $0.key, HistoryOperation.Sighting(value: $0.sighting.value))
+                    HistoryOperation.Item(
+                        key: $0.key, HistoryOperation.ObservedValue(value: $0.observed.value))
                 })
         case .written: .written()
         case .incremented(let sum, _, _): .incremented(sum)
-        case .transaction(let answer, let revision):
+        case .transaction(let response, let revision):
             .transaction(
-                HistoryOperation.TransactionAnswer(
-                    succeeded: answer.succeeded, results: answer.results.map(\.withoutVersions)),
+                HistoryOperation.TransactionResponse(
+                    succeeded: response.succeeded, results: response.results.map(\.withoutVersions)),
                 revision: revision)
         default: self
         }

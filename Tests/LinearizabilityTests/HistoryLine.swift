@@ -59,11 +59,11 @@ struct HistoryLine {
             switch word.first {
             case _ where word == "no": outcome = .failed("no_leader")
             case _ where word == "lost": outcome = .unknown("timeout")
-            case _ where word == "refused": outcome = .ok(.refused(.condition(.untold)))
-            case _ where word == "refused:-": outcome = .ok(.refused(.condition(.absent)))
+            case _ where word == "refused": outcome = .ok(.rejected(.condition(.unreported)))
+            case _ where word == "refused:-": outcome = .ok(.rejected(.condition(.absent)))
             case _ where word.hasPrefix("refused:r"):
                 let revision = Revision(UInt64(word.dropFirst(9))!)
-                outcome = .ok(.refused(.condition(.revision(revision))))
+                outcome = .ok(.rejected(.condition(.revision(revision))))
             case _ where word == "if:absent": condition = .absent
             case _ where word == "if:exists": condition = .exists
             case _ where word.hasPrefix("if:r"): condition = .revision(Revision(UInt64(word.dropFirst(4))!))
@@ -77,8 +77,8 @@ struct HistoryLine {
             }
         }
 
-        func sighting(_ value: String) -> HistoryOperation.Sighting {
-            HistoryOperation.Sighting(
+        func observed(_ value: String) -> HistoryOperation.ObservedValue {
+            HistoryOperation.ObservedValue(
                 value: bytes(value), revision: revision, createRevision: created, version: version)
         }
     }
@@ -131,12 +131,12 @@ struct HistoryLine {
                 .incremented(
                     Int64(pairs[0].value)!, revision: details.revision, version: details.version))
         case .get:
-            let answer: HistoryOperation.Answer =
-                pairs[0].value == "-" ? .absent : .found(details.sighting(pairs[0].value))
-            return .ok(answer, at: details.seen)
+            let response: HistoryOperation.Response =
+                pairs[0].value == "-" ? .absent : .found(details.observed(pairs[0].value))
+            return .ok(response, at: details.seen)
         case .list:
             let items = pairs.map {
-                HistoryOperation.Item(key: $0.key, HistoryOperation.Sighting(value: bytes($0.value)))
+                HistoryOperation.Item(key: $0.key, HistoryOperation.ObservedValue(value: bytes($0.value)))
             }
             return .ok(.items(items), at: details.seen)
         case .batch:

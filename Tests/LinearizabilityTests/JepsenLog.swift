@@ -3,14 +3,15 @@ import Linearizability
 
 /// A single-register history in Jepsen's log format.
 struct JepsenLog {
-    static let folder = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
+    static let directory = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
+        .deletingLastPathComponent()
         .appendingPathComponent("../../../shared/corpora/histories").standardizedFileURL
 
     /// The expected verdict for each file.
     static let verdicts: [(file: String, isLinearizable: Bool)] = {
         guard
             let table = try? String(
-                contentsOf: folder.appendingPathComponent("verdicts.tsv"), encoding: .utf8)
+                contentsOf: directory.appendingPathComponent("verdicts.tsv"), encoding: .utf8)
         else { return [] }
         return table.split(separator: "\n").map { line in
             let cells = line.split(separator: "\t")
@@ -23,7 +24,7 @@ struct JepsenLog {
     ///
     /// A failed cas shows that the old value did not match. A failed read carries no information.
     static func history(_ file: String) throws -> History {
-        let text = try String(contentsOf: folder.appendingPathComponent(file), encoding: .utf8)
+        let text = try String(contentsOf: directory.appendingPathComponent(file), encoding: .utf8)
         var operations: [HistoryOperation] = []
         var open: [Int: Int] = [:]
         for (time, line) in text.split(separator: "\n").enumerated() {
@@ -40,11 +41,11 @@ struct JepsenLog {
                         invoked: Int64(time), returned: nil, outcome: .unknown("")))
                 continue
             }
-            guard let place = open.removeValue(forKey: process) else {
+            guard let index = open.removeValue(forKey: process) else {
                 throw HistoryProblem(text: "\(file): nothing was invoked: \(line)")
             }
-            operations[place].returned = Int64(time)
-            operations[place].outcome = outcome(words[4], words[5], values)
+            operations[index].returned = Int64(time)
+            operations[index].outcome = outcome(words[4], words[5], values)
         }
         return History(operations)
     }
@@ -66,9 +67,9 @@ struct JepsenLog {
         switch (type, function) {
         case (":ok", ":read"):
             values[0] == "nil"
-                ? .ok(.absent) : .ok(.found(HistoryOperation.Sighting(value: Array(values[0].utf8))))
+                ? .ok(.absent) : .ok(.found(HistoryOperation.ObservedValue(value: Array(values[0].utf8))))
         case (":ok", _): .ok(.written())
-        case (":fail", ":cas"): .ok(.refused(.condition(.untold)))
+        case (":fail", ":cas"): .ok(.rejected(.condition(.unreported)))
         case (":fail", _): .failed(values.joined(separator: " "))
         default: .unknown(values.joined(separator: " "))
         }

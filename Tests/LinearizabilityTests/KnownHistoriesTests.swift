@@ -34,13 +34,13 @@ import Testing
     }
 
     private func expect(_ history: History, _ isGood: Bool, _ name: String) {
-        let judgement = judge(history, shortening: 0)
-        #expect(judgement.agreement != .contradiction, "\(name)")
+        let verdicts = checkHistory(history, shortening: 0)
+        #expect(verdicts.agreement != .contradiction, "\(name)")
         if isGood {
-            #expect(judgement.verdict == .linearizable, "\(name)")
-            #expect(!judgement.search.isViolation, "\(name)")
+            #expect(verdicts.verdict == .linearizable, "\(name)")
+            #expect(!verdicts.search.isViolation, "\(name)")
         } else {
-            #expect(judgement.verdict.isViolation, "\(name)")
+            #expect(verdicts.verdict.isViolation, "\(name)")
         }
     }
 }

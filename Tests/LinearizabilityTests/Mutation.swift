@@ -3,21 +3,21 @@ import Primitives
 
 /// Applies at most one random change to a history.
 enum Mutation {
-    static func mutated(_ history: History, _ random: inout SeededGenerator) -> History {
+    static func mutated(_ history: History, _ random: inout SeededRandom) -> History {
         var operations = history.operations
         guard !operations.isEmpty, random.next(below: 4) > 0 else { return history }
         for _ in 0...random.next(below: 2) {
-            let place = Int(random.next(below: UInt64(operations.count)))
-            mutate(&operations, place, &random)
+            let index = Int(random.next(below: UInt64(operations.count)))
+            mutate(&operations, index, &random)
         }
         return History(
             operations, isExclusive: history.isExclusive, startRevision: history.startRevision)
     }
 
     private static func mutate(
-        _ operations: inout [HistoryOperation], _ place: Int, _ random: inout SeededGenerator
+        _ operations: inout [HistoryOperation], _ index: Int, _ random: inout SeededRandom
     ) {
-        var operation = operations[place]
+        var operation = operations[index]
         switch random.next(below: 8) {
         case 0:
             // Use another operation's response.
@@ -37,21 +37,21 @@ enum Mutation {
             operation.returned = operation.returned.map { _ in operation.invoked + length }
         case 3:
             // Remove the reported revisions.
-            guard case .ok(let answer, let seen) = operation.outcome else { break }
-            operation.outcome = .ok(answer.withoutRevisions, at: random.next(below: 2) == 0 ? seen : nil)
+            guard case .ok(let response, let seen) = operation.outcome else { break }
+            operation.outcome = .ok(response.withoutRevisions, at: random.next(below: 2) == 0 ? seen : nil)
         case 4:
             // Shift the operation slightly in time.
             let shift = Int64(random.next(below: 60)) - 30
             operation.invoked += shift
             operation.returned = operation.returned.map { $0 + shift }
         default:
-            guard case .ok(let answer, let seen) = operation.outcome else { break }
-            operation.outcome = .ok(mutated(answer, &random), at: mutated(seen, &random))
+            guard case .ok(let response, let seen) = operation.outcome else { break }
+            operation.outcome = .ok(mutated(response, &random), at: mutated(seen, &random))
         }
-        operations[place] = operation
+        operations[index] = operation
     }
 
-    private static func mutated(_ revision: Revision?, _ random: inout SeededGenerator) -> Revision? {
+    private static func mutated(_ revision: Revision?, _ random: inout SeededRandom) -> Revision? {
         guard let revision, random.next(below: 4) == 0 else { return revision }
         switch random.next(below: 3) {
         case 0: return Revision(revision.rawValue + 1)
@@ -61,28 +61,28 @@ enum Mutation {
     }
 
     private static func mutated(
-        _ answer: HistoryOperation.Answer, _ random: inout SeededGenerator
-    ) -> HistoryOperation.Answer {
-        switch answer {
+        _ response: HistoryOperation.Response, _ random: inout SeededRandom
+    ) -> HistoryOperation.Response {
+        switch response {
         case .absent:
-            return .found(HistoryOperation.Sighting(value: Array("\(1 + random.next(below: 4))".utf8)))
-        case .found(var sighting):
+            return .found(HistoryOperation.ObservedValue(value: Array("\(1 + random.next(below: 4))".utf8)))
+        case .found(var observed):
             if random.next(below: 5) == 0 { return .absent }
-            if random.next(below: 3) == 0 { sighting.value = Array("\(1 + random.next(below: 4))".utf8) }
-            sighting.revision = mutated(sighting.revision, &random)
-            if random.next(below: 4) == 0 { sighting.version = nil }
-            if random.next(below: 4) == 0 { sighting.createRevision = nil }
-            if random.next(below: 6) == 0 { sighting.version = sighting.version.map { $0 + 1 } }
-            return .found(sighting)
+            if random.next(below: 3) == 0 { observed.value = Array("\(1 + random.next(below: 4))".utf8) }
+            observed.revision = mutated(observed.revision, &random)
+            if random.next(below: 4) == 0 { observed.version = nil }
+            if random.next(below: 4) == 0 { observed.createRevision = nil }
+            if random.next(below: 6) == 0 { observed.version = observed.version.map { $0 + 1 } }
+            return .found(observed)
         case .items(var items):
             if !items.isEmpty, random.next(below: 2) == 0 {
                 items.remove(at: Int(random.next(below: UInt64(items.count))))
             } else if !items.isEmpty {
-                items[0].sighting.value = Array("\(1 + random.next(below: 4))".utf8)
+                items[0].observed.value = Array("\(1 + random.next(below: 4))".utf8)
             }
             return .items(items)
         case .written(let revision, let created, let version):
-            if random.next(below: 5) == 0, revision != nil { return .refused(.condition(.absent)) }
+            if random.next(below: 5) == 0, revision != nil { return .rejected(.condition(.absent)) }
             return .written(
                 revision: mutated(revision, &random),
                 createRevision: random.next(below: 3) == 0 ? nil : created,
@@ -97,43 +97,44 @@ enum Mutation {
                 sum + Int64(random.next(below: 3)) - 1, revision: mutated(revision, &random), version: version
             )
         case .batch(let results): return .batch(results.reversed())
-        case .transaction(let answer, let revision): return mutated(answer, revision, &random)
-        case .refused(.conditions(var failed)):
-            guard !failed.isEmpty else { return answer }
-            let place = Int(random.next(below: UInt64(failed.count)))
-            mutate(&failed[place], &random)
-            return .refused(.conditions(failed))
-        case .refused(.condition):
-            return random.next(below: 2) == 0 ? .refused(.condition(.untold)) : .refused(.condition(.absent))
-        case .refused: return answer
+        case .transaction(let response, let revision): return mutated(response, revision, &random)
+        case .rejected(.conditions(var failed)):
+            guard !failed.isEmpty else { return response }
+            let index = Int(random.next(below: UInt64(failed.count)))
+            mutate(&failed[index], &random)
+            return .rejected(.conditions(failed))
+        case .rejected(.condition):
+            return random.next(below: 2) == 0
+                ? .rejected(.condition(.unreported)) : .rejected(.condition(.absent))
+        case .rejected: return response
         }
     }
 }
 
 extension Mutation {
     private static func mutated(
-        _ answer: HistoryOperation.TransactionAnswer, _ revision: Revision?, _ random: inout SeededGenerator
-    ) -> HistoryOperation.Answer {
-        var answer = answer
+        _ response: HistoryOperation.TransactionResponse, _ revision: Revision?, _ random: inout SeededRandom
+    ) -> HistoryOperation.Response {
+        var response = response
         switch random.next(below: 8) {
-        case 0: answer.succeeded.toggle()
-        case 1: return .transaction(answer, revision: mutated(revision, &random))
-        case 2 where !answer.failed.isEmpty:
-            mutate(&answer.failed[Int(random.next(below: UInt64(answer.failed.count)))], &random)
-        case 3: answer.results.reverse()
+        case 0: response.succeeded.toggle()
+        case 1: return .transaction(response, revision: mutated(revision, &random))
+        case 2 where !response.failed.isEmpty:
+            mutate(&response.failed[Int(random.next(below: UInt64(response.failed.count)))], &random)
+        case 3: response.results.reverse()
         case 4:
-            answer.failed = []
-            return .transaction(answer, revision: nil)
+            response.failed = []
+            return .transaction(response, revision: nil)
         default:
-            guard !answer.results.isEmpty else { break }
-            let place = Int(random.next(below: UInt64(answer.results.count)))
-            answer.results[place] = mutated(answer.results[place], &random)
+            guard !response.results.isEmpty else { break }
+            let index = Int(random.next(below: UInt64(response.results.count)))
+            response.results[index] = mutated(response.results[index], &random)
         }
-        return .transaction(answer, revision: revision)
+        return .transaction(response, revision: revision)
     }
 
     private static func mutate(
-        _ failed: inout HistoryOperation.FailedCondition, _ random: inout SeededGenerator
+        _ failed: inout HistoryOperation.FailedCondition, _ random: inout SeededRandom
     ) {
         switch random.next(below: 4) {
         case 0: failed.found = failed.found.map { $0 + 1 }

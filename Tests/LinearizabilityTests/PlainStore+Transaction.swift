@@ -6,43 +6,43 @@ import Primitives
 extension PlainStore {
     /// Applies a transaction and returns its response. The store is modified even if the transaction is then
     /// rejected.
-    mutating func carryOut(
+    mutating func perform(
         _ transaction: HistoryOperation.Transaction, at next: UInt64
-    ) -> HistoryOperation.Answer {
+    ) -> HistoryOperation.Response {
         let before = self
         let failed = before.failures(transaction.conditions)
-        if !failed.isEmpty, transaction.otherwise == nil { return .refused(.conditions(failed)) }
-        for (place, step) in before.chosen(transaction, at: []) {
+        if !failed.isEmpty, transaction.otherwise == nil { return .rejected(.conditions(failed)) }
+        for (index, step) in before.chosen(transaction, at: []) {
             guard case .increment(let key, let by) = step else { continue }
             var trial = before
             switch trial.apply(.increment(key, by: by)) {
-            case .refused(.notAnInteger): return .refused(.step(at: place, .notAnInteger))
-            case .refused(.overflow): return .refused(.step(at: place, .overflow))
+            case .rejected(.notAnInteger): return .rejected(.step(at: index, .notAnInteger))
+            case .rejected(.overflow): return .rejected(.step(at: index, .overflow))
             default: break
             }
         }
-        let answer = answer(to: transaction, before, at: next)
-        return .transaction(answer, revision: revision == next ? Revision(next) : nil)
+        let response = response(to: transaction, before, at: next)
+        return .transaction(response, revision: revision == next ? Revision(next) : nil)
     }
 
     private func chosen(
-        _ transaction: HistoryOperation.Transaction, at place: [Int]
+        _ transaction: HistoryOperation.Transaction, at position: [Int]
     ) -> [([Int], HistoryOperation.Transaction.Step)] {
         let holds = failures(transaction.conditions).isEmpty
         return (holds ? transaction.then : transaction.otherwise ?? []).enumerated().flatMap { index, step in
-            guard case .transaction(let nested) = step else { return [(place + [index], step)] }
-            return chosen(nested, at: place + [index])
+            guard case .transaction(let nested) = step else { return [(position + [index], step)] }
+            return chosen(nested, at: position + [index])
         }
     }
 
-    private mutating func answer(
+    private mutating func response(
         to transaction: HistoryOperation.Transaction, _ before: PlainStore, at next: UInt64
-    ) -> HistoryOperation.TransactionAnswer {
+    ) -> HistoryOperation.TransactionResponse {
         let failed = before.failures(transaction.conditions)
-        var answer = HistoryOperation.TransactionAnswer(
+        var response = HistoryOperation.TransactionResponse(
             succeeded: failed.isEmpty, results: [], failed: failed)
         for step in failed.isEmpty ? transaction.then : transaction.otherwise ?? [] {
-            let result: HistoryOperation.Answer
+            let result: HistoryOperation.Response
             switch step {
             case .put(let key, let value): result = apply(.put(key, value: value), at: next)
             case .delete(let key): result = apply(.delete(key), at: next)
@@ -53,11 +53,11 @@ extension PlainStore {
                 guard case .items(let items) = apply(.list(selection)) else { preconditionFailure() }
                 result = .items(Array(items.prefix(limit)))
             case .transaction(let nested):
-                result = .transaction(self.answer(to: nested, before, at: next))
+                result = .transaction(self.response(to: nested, before, at: next))
             }
-            answer.results.append(result)
+            response.results.append(result)
         }
-        return answer
+        return response
     }
 
     private func failures(
@@ -88,31 +88,31 @@ extension PlainStore {
     }
 }
 
-extension HistoryOperation.Answer {
+extension HistoryOperation.Response {
     /// Returns the response of a dry run, which omits revisions above `last`.
-    func known(through last: UInt64) -> HistoryOperation.Answer {
+    func known(through last: UInt64) -> HistoryOperation.Response {
         func known(_ revision: Revision?) -> Revision? {
             revision.flatMap { $0.rawValue <= last ? $0 : nil }
         }
-        func known(_ sighting: HistoryOperation.Sighting) -> HistoryOperation.Sighting {
-            var sighting = sighting
-            sighting.revision = known(sighting.revision)
-            sighting.createRevision = known(sighting.createRevision)
-            return sighting
+        func known(_ observed: HistoryOperation.ObservedValue) -> HistoryOperation.ObservedValue {
+            var observed = observed
+            observed.revision = known(observed.revision)
+            observed.createRevision = known(observed.createRevision)
+            return observed
         }
         switch self {
-        case .found(let sighting): return .found(known(sighting))
+        case .found(let observed): return .found(known(observed))
         case .items(let items):
-            return .items(items.map { HistoryOperation.Item(key: $0.key, known($0.sighting)) })
+            return .items(items.map { HistoryOperation.Item(key: $0.key, known($0.observed)) })
         case .written(_, let created, let version):
             return .written(createRevision: known(created), version: version)
         case .deleted(let count, _): return .deleted(count)
         case .incremented(let sum, _, let version): return .incremented(sum, version: version)
-        case .transaction(let answer, _):
+        case .transaction(let response, _):
             return .transaction(
-                HistoryOperation.TransactionAnswer(
-                    succeeded: answer.succeeded, results: answer.results.map { $0.known(through: last) },
-                    failed: answer.failed))
+                HistoryOperation.TransactionResponse(
+                    succeeded: response.succeeded, results: response.results.map { $0.known(through: last) },
+                    failed: response.failed))
         default: return self
         }
     }
@@ -123,18 +123,18 @@ extension HistoryOperation.Answer {
         case .written, .incremented: true
         case .deleted(let count, _): count > 0
         case .batch(let results): results.contains { $0 != .exists }
-        case .transaction(let answer, _): answer.changes
+        case .transaction(let response, _): response.changes
         default: false
         }
     }
 }
 
-extension HistoryOperation.TransactionAnswer {
+extension HistoryOperation.TransactionResponse {
     /// Whether the transaction changed anything.
     var changes: Bool { results.contains(where: \.hasMade) }
 
     /// Returns whether this possibly partial response is consistent with `full`.
-    func fits(_ full: HistoryOperation.TransactionAnswer) -> Bool {
+    func fits(_ full: HistoryOperation.TransactionResponse) -> Bool {
         succeeded == full.succeeded && failed.fit(full.failed) && results.count == full.results.count
             && zip(results, full.results).allSatisfy { $0.fits($1) }
     }
@@ -145,9 +145,9 @@ extension [HistoryOperation.FailedCondition] {
     func fit(_ full: [HistoryOperation.FailedCondition]) -> Bool {
         if isEmpty { return true }
         return count == full.count
-            && zip(self, full).allSatisfy { told, actual in
-                told.index == actual.index && (told.found == nil || told.found == actual.found)
-                    && (told.revision == nil || told.revision == actual.revision)
+            && zip(self, full).allSatisfy { reported, actual in
+                reported.index == actual.index && (reported.found == nil || reported.found == actual.found)
+                    && (reported.revision == nil || reported.revision == actual.revision)
             }
     }
 }

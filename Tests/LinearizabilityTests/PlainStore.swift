@@ -9,8 +9,8 @@ struct PlainStore: Equatable {
         var changed: UInt64
         var version: UInt64
 
-        var sighting: HistoryOperation.Sighting {
-            HistoryOperation.Sighting(
+        var observed: HistoryOperation.ObservedValue {
+            HistoryOperation.ObservedValue(
                 value: value, revision: Revision(changed), createRevision: Revision(created), version: version
             )
         }
@@ -22,19 +22,19 @@ struct PlainStore: Equatable {
     /// Applies an operation at revision `next`, which defaults to the current revision plus one.
     mutating func apply(
         _ action: HistoryOperation.Action, at next: UInt64? = nil
-    ) -> HistoryOperation.Answer {
+    ) -> HistoryOperation.Response {
         let next = next ?? revision + 1
         switch action {
-        case .get(let key, _): return entries[key].map { .found($0.sighting) } ?? .absent
+        case .get(let key, _): return entries[key].map { .found($0.observed) } ?? .absent
         case .list(let selection, _):
             let keys = entries.keys.filter(selection.contains).sorted { $0.lexicographicallyPrecedes($1) }
-            return .items(keys.map { HistoryOperation.Item(key: $0, entries[$0]!.sighting) })
+            return .items(keys.map { HistoryOperation.Item(key: $0, entries[$0]!.observed) })
         case .put(let key, let value, let condition):
-            if let refusal = refusal(condition, key) { return .refused(refusal) }
+            if let rejection = rejection(condition, key) { return .rejected(rejection) }
             return write(key, value, next)
         case .delete(let key, let condition, let mustExist):
-            if let refusal = refusal(condition, key) { return .refused(refusal) }
-            if entries[key] == nil { return mustExist ? .refused(.notFound) : .deleted(0) }
+            if let rejection = rejection(condition, key) { return .rejected(rejection) }
+            if entries[key] == nil { return mustExist ? .rejected(.notFound) : .deleted(0) }
             entries[key] = nil
             revision = next
             return .deleted(1, revision: Revision(next))
@@ -48,14 +48,15 @@ struct PlainStore: Equatable {
         case .batch(let puts, let createOnly): return batch(puts, createOnly, next)
         case .transaction(let transaction, let isDry):
             var after = self
-            let answer = after.carryOut(transaction, at: next)
-            if isDry { return answer.known(through: revision) }
-            if case .transaction = answer { self = after }
-            return answer
+            let response = after.perform(transaction, at: next)
+            if isDry { return response.known(through: revision) }
+            if case .transaction = response { self = after }
+            return response
         }
     }
 
-    private mutating func write(_ key: [UInt8], _ value: [UInt8], _ next: UInt64) -> HistoryOperation.Answer {
+    private mutating func write(_ key: [UInt8], _ value: [UInt8], _ next: UInt64) -> HistoryOperation.Response
+    {
         let old = entries[key]
         let entry = Entry(
             value: value, created: old?.created ?? next, changed: next, version: (old?.version ?? 0) + 1)
@@ -65,15 +66,16 @@ struct PlainStore: Equatable {
             revision: Revision(next), createRevision: Revision(entry.created), version: entry.version)
     }
 
-    private mutating func increment(_ key: [UInt8], _ by: Int64, _ next: UInt64) -> HistoryOperation.Answer {
+    private mutating func increment(_ key: [UInt8], _ by: Int64, _ next: UInt64) -> HistoryOperation.Response
+    {
         var number: Int64 = 0
         if let entry = entries[key] {
             let text = String(decoding: entry.value, as: UTF8.self)
-            guard !text.hasPrefix("+"), let old = Int64(text) else { return .refused(.notAnInteger) }
+            guard !text.hasPrefix("+"), let old = Int64(text) else { return .rejected(.notAnInteger) }
             number = old
         }
         let (sum, overflow) = number.addingReportingOverflow(by)
-        if overflow { return .refused(.overflow) }
+        if overflow { return .rejected(.overflow) }
         guard case .written(let revision, _, let version) = write(key, Array(String(sum).utf8), next) else {
             preconditionFailure()
         }
@@ -82,7 +84,7 @@ struct PlainStore: Equatable {
 
     private mutating func batch(
         _ puts: [HistoryOperation.Put], _ createOnly: Bool, _ next: UInt64
-    ) -> HistoryOperation.Answer {
+    ) -> HistoryOperation.Response {
         var results: [HistoryOperation.BatchResult] = []
         for (index, put) in puts.enumerated() {
             if createOnly, entries[put.key] != nil {
@@ -96,9 +98,9 @@ struct PlainStore: Equatable {
         return .batch(results)
     }
 
-    private func refusal(
+    private func rejection(
         _ condition: HistoryOperation.Condition?, _ key: [UInt8]
-    ) -> HistoryOperation.Refusal? {
+    ) -> HistoryOperation.Rejection? {
         let entry = entries[key]
         let holds =
             switch condition {
@@ -112,43 +114,46 @@ struct PlainStore: Equatable {
     }
 }
 
-extension HistoryOperation.Answer {
+extension HistoryOperation.Response {
     /// Returns whether this possibly partial response is consistent with `full`.
-    func fits(_ full: HistoryOperation.Answer) -> Bool {
-        func same<Value: Equatable>(_ told: Value?, _ actual: Value?) -> Bool {
-            told == nil || told == actual
+    func fits(_ full: HistoryOperation.Response) -> Bool {
+        func same<Value: Equatable>(_ reported: Value?, _ actual: Value?) -> Bool {
+            reported == nil || reported == actual
         }
-        func same(_ told: HistoryOperation.Sighting, _ actual: HistoryOperation.Sighting) -> Bool {
-            same(told.value, actual.value) && same(told.revision, actual.revision)
-                && same(told.createRevision, actual.createRevision) && same(told.version, actual.version)
+        func same(_ reported: HistoryOperation.ObservedValue, _ actual: HistoryOperation.ObservedValue)
+            -> Bool
+        {
+            same(reported.value, actual.value) && same(reported.revision, actual.revision)
+                && same(reported.createRevision, actual.createRevision)
+                && same(reported.version, actual.version)
         }
         switch (self, full) {
         case (.absent, .absent): return true
-        case (.found(let told), .found(let actual)): return same(told, actual)
-        case (.items(let told), .items(let actual)):
-            return told.map(\.key) == actual.map(\.key)
-                && zip(told, actual).allSatisfy { same($0.sighting, $1.sighting) }
+        case (.found(let reported), .found(let actual)): return same(reported, actual)
+        case (.items(let reported), .items(let actual)):
+            return reported.map(\.key) == actual.map(\.key)
+                && zip(reported, actual).allSatisfy { same($0.observed, $1.observed) }
         case (.written(let revision, let created, let version), .written(let r, let c, let v)):
             return same(revision, r) && same(created, c) && same(version, v)
         case (.deleted(let count, let revision), .deleted(let c, let r)):
             return count == c && (count == 0 || same(revision, r))
         case (.incremented(let sum, let revision, let version), .incremented(let s, let r, let v)):
             return sum == s && same(revision, r) && same(version, v)
-        case (.batch(let told), .batch(let actual)):
-            return told.count == actual.count
-                && zip(told, actual).allSatisfy { told, actual in
-                    switch (told, actual) {
+        case (.batch(let reported), .batch(let actual)):
+            return reported.count == actual.count
+                && zip(reported, actual).allSatisfy { reported, actual in
+                    switch (reported, actual) {
                     case (.exists, .exists): true
                     case (.written(let revision), .written(let actual)): same(revision, actual)
                     default: false
                     }
                 }
-        case (.transaction(let told, let revision), .transaction(let actual, let r)):
-            return same(revision, r) && told.fits(actual)
-        case (.refused(.conditions(let told)), .refused(.conditions(let actual))):
-            return told.fit(actual)
-        case (.refused(.condition(.untold)), .refused(.condition)): return true
-        case (.refused(let told), .refused(let actual)): return told == actual
+        case (.transaction(let reported, let revision), .transaction(let actual, let r)):
+            return same(revision, r) && reported.fits(actual)
+        case (.rejected(.conditions(let reported)), .rejected(.conditions(let actual))):
+            return reported.fit(actual)
+        case (.rejected(.condition(.unreported)), .rejected(.condition)): return true
+        case (.rejected(let reported), .rejected(let actual)): return reported == actual
         default: return false
         }
     }

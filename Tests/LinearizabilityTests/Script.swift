@@ -36,14 +36,14 @@ struct Script {
     mutating func get(
         _ client: Int, _ times: ClosedRange<Int64>, _ key: String, _ value: String?,
         _ revision: UInt64? = nil,
-        at store: UInt64? = nil, _ freshness: HistoryOperation.Freshness = .linearizable
+        at store: UInt64? = nil, _ freshness: HistoryOperation.Consistency = .linearizable
     ) -> Int {
-        let sighting = value.map {
-            HistoryOperation.Sighting(value: bytes($0), revision: revision.map { Revision($0) })
+        let observed = value.map {
+            HistoryOperation.ObservedValue(value: bytes($0), revision: revision.map { Revision($0) })
         }
         return add(
             client, times, .get(bytes(key), freshness),
-            .ok(sighting.map { .found($0) } ?? .absent, at: store.map { Revision($0) }))
+            .ok(observed.map { .found($0) } ?? .absent, at: store.map { Revision($0) }))
     }
 }
 

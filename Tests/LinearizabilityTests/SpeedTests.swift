@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func `a violation among many operations is found and explained in seconds`() throws {
-        var random = SeededGenerator(seed: 2)
+        var random = SeededRandom(seed: 2)
         var options = Self.register(unknown: 2)
         if !Self.isLarge {
             options.clients = 4

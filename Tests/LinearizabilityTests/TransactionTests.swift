@@ -24,24 +24,24 @@ import Testing
         let count = Self.trials ?? 300
         var bad: UInt64 = 0
         for seed in 0..<count {
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             let history = Mutation.mutated(Generator.history(Self.options(seed), seed: seed), &random)
             let isGood = BruteForce.isLinearizable(history, .revisions)
             if !isGood { bad += 1 }
-            let judgement = judge(history, shortening: 0)
+            let verdicts = checkHistory(history, shortening: 0)
             let isRight =
-                isGood ? judgement.verdict == .linearizable : judgement.verdict.isViolation
+                isGood ? verdicts.verdict == .linearizable : verdicts.verdict.isViolation
             // Neither checker rejects a valid history.
             let isSound =
                 !isGood
-                || !judgement.revisions.isViolation && !judgement.search.isViolation
+                || !verdicts.revisions.isViolation && !verdicts.search.isViolation
                     && !checkLinearizability(history, scope: .whole, shortening: 0).isViolation
             if isRight, isSound { continue }
             Issue.record(
                 """
-                seed \(seed): good is \(isGood), the verdict is \(judgement.verdict)
+                seed \(seed): good is \(isGood), the verdict is \(verdicts.verdict)
                 \(String(decoding: history.encode(), as: UTF8.self))
-                \(judgement.verdict.counterexample?.text ?? "")
+                \(verdicts.verdict.counterexample?.text ?? "")
                 """)
         }
         print("transactions: \(bad) of \(count) are bad")
@@ -54,7 +54,7 @@ import Testing
             options.operations = 60
             options.unknown = 8
             let history = Generator.history(options, seed: seed)
-            #expect(!judge(history, shortening: 0).verdict.isViolation, "seed \(seed)")
+            #expect(!checkHistory(history, shortening: 0).verdict.isViolation, "seed \(seed)")
             #expect(try History(parsing: history.encode()) == history)
         }
     }
@@ -62,7 +62,7 @@ import Testing
     // MARK: Explicit histories
 
     private typealias Transaction = HistoryOperation.Transaction
-    private typealias Answer = HistoryOperation.Answer
+    private typealias Answer = HistoryOperation.Response
 
     private static func written(_ revision: UInt64, _ version: UInt64? = nil) -> Answer {
         .written(revision: Revision(revision), version: version)
@@ -73,7 +73,7 @@ import Testing
     ) -> HistoryOperation.Outcome {
         .ok(
             .transaction(
-                HistoryOperation.TransactionAnswer(succeeded: succeeded, results: results),
+                HistoryOperation.TransactionResponse(succeeded: succeeded, results: results),
                 revision: revision.map { Revision($0) }))
     }
 
@@ -93,7 +93,7 @@ import Testing
         script.add(1, 10...20, .transaction(transaction, dry: isDry), outcome)
         then(&script)
         let isGood = BruteForce.isLinearizable(script.history, .revisions)
-        let verdict = judge(script.history).verdict
+        let verdict = checkHistory(script.history).verdict
         #expect(isGood ? verdict == .linearizable : verdict.isViolation)
         if let example = verdict.counterexample { #expect(!example.text.isEmpty) }
         return isGood
@@ -101,7 +101,7 @@ import Testing
 
     @Test func `the branch is that of the conditions`() {
         #expect(Self.isGood(Self.swap, Self.done([Self.written(3, 2), Self.written(3, 1)], 3)))
-        let old = HistoryOperation.Sighting(value: bytes("1"))
+        let old = HistoryOperation.ObservedValue(value: bytes("1"))
         #expect(!Self.isGood(Self.swap, Self.done([.found(old)], held: false)))
         var other = Self.swap
         other.conditions = [.value(bytes("a"), .equal, bytes("7"))]
@@ -109,9 +109,9 @@ import Testing
         #expect(!Self.isGood(other, Self.done([Self.written(3, 2), Self.written(3, 1)], 3)))
         other.otherwise = nil
         let failed = HistoryOperation.FailedCondition(index: 0, revision: 2)
-        #expect(Self.isGood(other, .ok(.refused(.conditions([failed])))))
-        #expect(!Self.isGood(other, .ok(.refused(.conditions([.init(index: 0, revision: 0)])))))
-        #expect(!Self.isGood(Self.swap, .ok(.refused(.conditions([failed])))))
+        #expect(Self.isGood(other, .ok(.rejected(.conditions([failed])))))
+        #expect(!Self.isGood(other, .ok(.rejected(.conditions([.init(index: 0, revision: 0)])))))
+        #expect(!Self.isGood(Self.swap, .ok(.rejected(.conditions([failed])))))
     }
 
     @Test func `one transaction has one revision, and is done as a whole`() {
@@ -156,14 +156,14 @@ import Testing
             script.add(1, 10...15, .put(bytes("a"), value: bytes("2"), if: nil), .unknown(""))
             script.add(1, 16...19, .put(bytes("a"), value: bytes("3"), if: nil), .unknown(""))
             let failed = HistoryOperation.FailedCondition(index: 0, found: made, revision: changed)
-            let answer = HistoryOperation.TransactionAnswer(
+            let response = HistoryOperation.TransactionResponse(
                 succeeded: false, results: [.deleted(1, revision: Revision(changed + 1))],
                 failed: [failed])
             script.add(
                 0, 20...25, .transaction(renewal, dry: false),
-                .ok(.transaction(answer, revision: Revision(changed + 1))))
+                .ok(.transaction(response, revision: Revision(changed + 1))))
             let isGood = BruteForce.isLinearizable(script.history, .revisions)
-            let verdict = judge(script.history).verdict
+            let verdict = checkHistory(script.history).verdict
             #expect(isGood ? verdict == .linearizable : verdict.isViolation)
             return isGood
         }
@@ -185,10 +185,11 @@ import Testing
                         then: [.put(bytes("c"), value: bytes("x"))])),
             ])
         func outcome(_ seen: String, _ seenRevision: UInt64, _ held: Bool) -> HistoryOperation.Outcome {
-            let sighting = HistoryOperation.Sighting(value: bytes(seen), revision: Revision(seenRevision))
-            let inner = HistoryOperation.TransactionAnswer(
+            let observed = HistoryOperation.ObservedValue(
+                value: bytes(seen), revision: Revision(seenRevision))
+            let inner = HistoryOperation.TransactionResponse(
                 succeeded: held, results: held ? [Self.written(3)] : [])
-            return Self.done([Self.written(3, 2), .found(sighting), .transaction(inner)], 3)
+            return Self.done([Self.written(3, 2), .found(observed), .transaction(inner)], 3)
         }
         #expect(Self.isGood(nested, outcome("2", 3, true)))
         #expect(!Self.isGood(nested, outcome("1", 2, true)))
@@ -212,28 +213,28 @@ import Testing
             ], then: [.increment(bytes("a"), by: 4), .list(.prefix([]), limit: 1)])
         let item = HistoryOperation.Item(
             key: bytes("a"), .init(value: bytes("5"), revision: Revision(3), version: 2))
-        let answers: [Answer] = [.incremented(5, revision: Revision(3), version: 2), .items([item])]
-        #expect(Self.isGood(counts, Self.done(answers, 3)))
-        #expect(!Self.isGood(counts, Self.done([answers[0], .items([])], 3)))
-        #expect(!Self.isGood(counts, .ok(.refused(.step(at: [0], .notAnInteger)))))
+        let responses: [Answer] = [.incremented(5, revision: Revision(3), version: 2), .items([item])]
+        #expect(Self.isGood(counts, Self.done(responses, 3)))
+        #expect(!Self.isGood(counts, Self.done([responses[0], .items([])], 3)))
+        #expect(!Self.isGood(counts, .ok(.rejected(.step(at: [0], .notAnInteger)))))
         counts.then[0] = .increment(bytes("a"), by: .max)
-        #expect(Self.isGood(counts, .ok(.refused(.step(at: [0], .overflow)))))
-        #expect(!Self.isGood(counts, .ok(.refused(.step(at: [1], .overflow)))))
-        for place in counts.conditions.indices {
+        #expect(Self.isGood(counts, .ok(.rejected(.step(at: [0], .overflow)))))
+        #expect(!Self.isGood(counts, .ok(.rejected(.step(at: [1], .overflow)))))
+        for index in counts.conditions.indices {
             var wrong = counts
-            switch wrong.conditions[place] {
+            switch wrong.conditions[index] {
             case .count(let selection, _, let number):
-                wrong.conditions[place] = .count(selection, .less, number)
+                wrong.conditions[index] = .count(selection, .less, number)
             case .number(let key, let property, _, let number):
-                wrong.conditions[place] = .number(key, property, .notEqual, number)
+                wrong.conditions[index] = .number(key, property, .notEqual, number)
             case .value: break
             }
-            if place == 4 { wrong.conditions[4] = .number(bytes("a"), .createRevision, .less, 2) }
-            if place == 3 { wrong.conditions[3] = .number(bytes("a"), .revision, .less, 2) }
+            if index == 4 { wrong.conditions[4] = .number(bytes("a"), .createRevision, .less, 2) }
+            if index == 3 { wrong.conditions[3] = .number(bytes("a"), .revision, .less, 2) }
             let found: [UInt64] = [1, 1, 0, 2, 2]
-            let failed = HistoryOperation.FailedCondition(index: place, found: found[place])
-            #expect(Self.isGood(wrong, .ok(.refused(.conditions([failed])))), "\(place)")
-            #expect(!Self.isGood(wrong, Self.done(answers, 3)), "\(place)")
+            let failed = HistoryOperation.FailedCondition(index: index, found: found[index])
+            #expect(Self.isGood(wrong, .ok(.rejected(.conditions([failed])))), "\(index)")
+            #expect(!Self.isGood(wrong, Self.done(responses, 3)), "\(index)")
         }
     }
 
@@ -241,7 +242,7 @@ import Testing
         #expect(!Self.isGood(Self.swap, Self.done([Self.written(3)], 3)))
         #expect(!Self.isGood(Self.swap, Self.done([.absent, .absent])))
         #expect(!Self.isGood(Self.swap, .ok(.deleted(0))))
-        #expect(!Self.isGood(Self.swap, .ok(.refused(.notFound))))
+        #expect(!Self.isGood(Self.swap, .ok(.rejected(.notFound))))
     }
 
     @Test func `the evidence of a bad history is short and names the transaction`() {
@@ -251,9 +252,9 @@ import Testing
             script.put(0, Int64(number) * 10...Int64(number) * 10 + 5, "z", "\(number)", 2 + number)
         }
         script.put(0, 1000...1005, "a", "1", 32)
-        let wrong = Self.done([.found(HistoryOperation.Sighting(value: bytes("1")))], held: false)
+        let wrong = Self.done([.found(HistoryOperation.ObservedValue(value: bytes("1")))], held: false)
         let culprit = script.add(1, 1010...1020, .transaction(Self.swap), wrong)
-        let example = judge(script.history).verdict.counterexample
+        let example = checkHistory(script.history).verdict.counterexample
         #expect(example?.culprit == culprit && (example?.operations.count ?? 99) <= 3)
         #expect(
             example?.text.contains("if a = \"1\" then [put a = \"2\"; put b = \"2\"] else [get a]") == true)

@@ -14,13 +14,15 @@ import Testing
 
     init() {
         var options = BroadcastOptions()
-        (options.mostPending, options.patience, options.mostNumbers) = (3, .milliseconds(500), 8)
+        (options.maxPending, options.causalTimeout, options.maxTrackedNumbers) = (3, .milliseconds(500), 8)
         node = Broadcast(
-            own: NodeID(1), process: 9, peers: (2...5).map { NodeID($0) }, options: options)
+            localID: NodeID(1), process: 9, peers: (2...5).map { NodeID($0) }, options: options)
     }
 
     /// Records the transitions caused by one call, including that of its incoming message, if any.
-    private mutating func note(_ effects: [Broadcast.Effect], _ id: BroadcastID?, before: BroadcastCounters) {
+    private mutating func recordTransitions(
+        _ effects: [Broadcast.Effect], _ id: BroadcastID?, before: BroadcastCounters
+    ) {
         var lateOnes = node.counters.late - before.late
         for case .deliver(let message) in effects {
             steps.insert(waiting.remove(message.id) == nil ? "unknown -> delivered" : "waiting -> delivered")
@@ -43,14 +45,14 @@ import Testing
         if lateOnes > 0 { steps.insert("waiting -> skipped") }
     }
 
-    private mutating func say(_ kind: BroadcastKind, at now: Instant) {
+    private mutating func broadcast(_ kind: BroadcastKind, at now: Instant) {
         var effects: [Broadcast.Effect] = []
         let before = node.counters
         guard let id = try? node.broadcast([1], kind, at: now, into: &effects) else { return }
-        note(effects, id, before: before)
+        recordTransitions(effects, id, before: before)
     }
 
-    private mutating func hear(
+    private mutating func receive(
         _ kind: BroadcastKind, _ origin: UInt64, _ number: UInt64, from peer: UInt64,
         _ vector: [CausalEntry] = [], at now: Instant = .zero
     ) {
@@ -60,36 +62,36 @@ import Testing
         var effects: [Broadcast.Effect] = []
         let before = node.counters
         node.receive(message.encode()[...], from: NodeID(peer), at: now, into: &effects)
-        note(effects, id.origin == node.own ? nil : id, before: before)
+        recordTransitions(effects, id.origin == node.localID ? nil : id, before: before)
     }
 
     private mutating func wake(at now: Instant) {
         var effects: [Broadcast.Effect] = []
         let before = node.counters
         node.wake(at: now, into: &effects)
-        note(effects, nil, before: before)
+        recordTransitions(effects, nil, before: before)
     }
 
     @Test mutating func `every stated step is taken, and none that is not stated`() {
         let entry = CausalEntry(node: NodeID(3), process: 5, count: 2)
-        for kind in BroadcastKind.allCases { say(kind, at: .zero) }
+        for kind in BroadcastKind.allCases { broadcast(kind, at: .zero) }
         #expect(delivered.count == 3 && waiting.count == 1)
-        for peer in [2, 3] as [UInt64] { hear(.uniform, 1, 1, from: peer) }
+        for peer in [2, 3] as [UInt64] { receive(.uniform, 1, 1, from: peer) }
         #expect(waiting.isEmpty, "a majority has it")
-        for number in 1...8 as ClosedRange<UInt64> { hear(.uniform, 2, number, from: 2) }
-        hear(.causal, 2, 1, from: 2, [entry])
-        hear(.causal, 3, 2, from: 3)
-        hear(.causal, 3, 1, from: 3)
-        hear(.causal, 4, 2, from: 4)
+        for number in 1...8 as ClosedRange<UInt64> { receive(.uniform, 2, number, from: 2) }
+        receive(.causal, 2, 1, from: 2, [entry])
+        receive(.causal, 3, 2, from: 3)
+        receive(.causal, 3, 1, from: 3)
+        receive(.causal, 4, 2, from: 4)
         wake(at: .zero + .seconds(1))
-        hear(.causal, 4, 1, from: 4)
+        receive(.causal, 4, 1, from: 4)
         // Two messages depend on each other, so one of them is skipped.
-        let circle = (
+        let cycle = (
             CausalEntry(node: NodeID(4), process: 5, count: 3),
             CausalEntry(node: NodeID(5), process: 5, count: 1)
         )
-        hear(.causal, 5, 1, from: 5, [circle.0], at: .zero + .seconds(1))
-        hear(.causal, 4, 3, from: 4, [circle.1], at: .zero + .seconds(1))
+        receive(.causal, 5, 1, from: 5, [cycle.0], at: .zero + .seconds(1))
+        receive(.causal, 4, 3, from: 4, [cycle.1], at: .zero + .seconds(1))
         wake(at: .zero + .seconds(9))
         let stated = Set(AlgorithmSpecification.broadcast.transitions.map { "\($0.from) -> \($0.to)" })
         #expect(steps.subtracting(stated).isEmpty, "taken, but not stated")

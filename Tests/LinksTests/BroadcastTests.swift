@@ -12,12 +12,12 @@ import Testing
         for round in 0..<60 {
             let node = Int(world.net.random.next(below: UInt64(nodes)))
             if round % 20 == 10, round / 20 < crashes {
-                world.fuses[node] = Int(world.net.random.next(below: UInt64(nodes)))
+                world.effectsUntilCrash[node] = Int(world.net.random.next(below: UInt64(nodes)))
             }
             guard world.net.isUp[node] else { continue }
             let kind = kinds[Int(world.net.random.next(below: UInt64(kinds.count)))]
             _ = try world.broadcast(labelled(round), kind, from: node)
-            world.run(for: world.net.random.next(in: .zero..<Instant.Span.milliseconds(20)))
+            world.run(for: world.net.random.next(in: .zero..<Instant.TimeAmount.milliseconds(20)))
         }
         world.run(for: .seconds(60))
         return world
@@ -68,12 +68,12 @@ import Testing
     @Test(arguments: 0..<30 as Range<UInt64>)
     func `over restarts no effect comes before a cause, and nothing waits for ever`(seed: UInt64) throws {
         var options = BroadcastOptions()
-        options.patience = .milliseconds(500)
+        options.causalTimeout = .milliseconds(500)
         var world = BroadcastWorld(nodes: 4, options: options, seed: seed)
         for round in 0..<120 {
             let node = Int(world.net.random.next(below: 4))
             _ = try world.broadcast(labelled(round), .causal, from: node)
-            world.run(for: world.net.random.next(in: .zero..<Instant.Span.milliseconds(20)))
+            world.run(for: world.net.random.next(in: .zero..<Instant.TimeAmount.milliseconds(20)))
             if round % 20 == 19, round < 100 { world.restart(Int(world.net.random.next(below: 4))) }
         }
         world.run(for: .seconds(60))
@@ -94,7 +94,7 @@ import Testing
 
     @Test func `nobody delivers a uniform message before a majority has it`() throws {
         let peers = [2, 3, 4, 5].map { NodeID($0) }
-        var node = Broadcast(own: NodeID(1), process: 9, peers: peers)
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: peers)
         var effects: [Broadcast.Effect] = []
         _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
         #expect(effects.count == 4)
@@ -119,15 +119,15 @@ import Testing
 
     @Test func `memory is bounded, and what is refused or forgotten is counted`() throws {
         var options = BroadcastOptions()
-        (options.mostPending, options.mostHeld, options.mostNumbers) = (4, 4, 8)
+        (options.maxPending, options.maxHeld, options.maxTrackedNumbers) = (4, 4, 8)
         let peers = [2, 3, 4, 5].map { NodeID($0) }
-        var node = Broadcast(own: NodeID(1), process: 9, peers: peers, options: options)
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: peers, options: options)
         var effects: [Broadcast.Effect] = []
         for _ in 0..<4 { _ = try node.broadcast([1], .uniform, at: .zero, into: &effects) }
-        #expect(throws: BroadcastRefusal.full) {
+        #expect(throws: BroadcastRejection.full) {
             _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
         }
-        #expect(throws: BroadcastRefusal.tooLong) {
+        #expect(throws: BroadcastRejection.tooLong) {
             _ = try node.broadcast([UInt8](repeating: 1, count: 1_024), .reliable, at: .zero, into: &effects)
         }
         node.receive(payload(.uniform, 2, 1), from: NodeID(2), at: .zero, into: &effects)
@@ -137,7 +137,7 @@ import Testing
             node.receive(payload(.uniform, 1, 1, process: 9), from: NodeID(peer), at: .zero, into: &effects)
         }
         _ = try node.broadcast([1], .uniform, at: .zero, into: &effects)
-        #expect(node.counters.forgotten == 1)
+        #expect(node.counters.evicted == 1)
         #expect(node.load.pending == 4)
         // Numbers 2, 4, 6 and so on wait for the odd ones, until too many are held.
         for number in 1...20 as ClosedRange<UInt64> {
@@ -159,9 +159,10 @@ import Testing
     }
 
     private func delivered(
-        _ payloads: [(peer: UInt64, payload: ArraySlice<UInt8>)], waiting span: Instant.Span = .seconds(60)
+        _ payloads: [(peer: UInt64, payload: ArraySlice<UInt8>)],
+        waiting span: Instant.TimeAmount = .seconds(60)
     ) -> [BroadcastID] {
-        var node = Broadcast(own: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3), NodeID(4)])
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3), NodeID(4)])
         var effects: [Broadcast.Effect] = []
         for (peer, payload) in payloads {
             node.receive(payload, from: NodeID(peer), at: .zero, into: &effects)
@@ -195,10 +196,10 @@ import Testing
     }
 
     @Test func `hostile messages change nothing, or nothing but themselves`() {
-        let entries = [UInt64.max >> 2, 1, 0].enumerated().map { place, count in
-            CausalEntry(node: NodeID(UInt64(place + 1)), process: .max, count: count)
+        let entries = [UInt64.max >> 2, 1, 0].enumerated().map { index, count in
+            CausalEntry(node: NodeID(UInt64(index + 1)), process: .max, count: count)
         }
-        var node = Broadcast(own: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3)])
+        var node = Broadcast(localID: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3)])
         var effects: [Broadcast.Effect] = []
         let whole = payload(.causal, 2, 1 << 61, process: .max, entries)
         for count in 0..<(whole.count - 1) {
@@ -206,7 +207,7 @@ import Testing
         }
         #expect(node.counters.malformed == UInt64(whole.count) - 1)
         #expect(effects == [])
-        var random = SeededGenerator(seed: 8)
+        var random = SeededRandom(seed: 8)
         for _ in 0..<20_000 {
             var bytes = Array(whole)
             for _ in 0..<3 {

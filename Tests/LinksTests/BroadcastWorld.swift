@@ -12,7 +12,7 @@ struct BroadcastWorld {
     var causes: [BroadcastID: Set<BroadcastID>] = [:]
     let options: BroadcastOptions
     /// For each node, the number of effects until it crashes.
-    var fuses: [Int?]
+    var effectsUntilCrash: [Int?]
     private var heard = 0
 
     init(
@@ -22,13 +22,13 @@ struct BroadcastWorld {
         net = LinkWorld(nodes: count, network: network, seed: seed)
         self.options = options
         delivered = Array(repeating: [[]], count: count)
-        fuses = Array(repeating: nil, count: count)
+        effectsUntilCrash = Array(repeating: nil, count: count)
         nodes = (0..<count).map { makeNode($0) }
     }
 
     private func makeNode(_ node: Int) -> Broadcast {
         Broadcast(
-            own: id(node), process: net.processes[node], peers: net.processes.indices.map { id($0) },
+            localID: id(node), process: net.processes[node], peers: net.processes.indices.map { id($0) },
             options: options)
     }
 
@@ -51,8 +51,8 @@ struct BroadcastWorld {
 
     private mutating func carryOut(_ effects: [Broadcast.Effect], _ node: Int) {
         for effect in effects {
-            if let fuse = fuses[node] {
-                fuses[node] = fuse - 1
+            if let fuse = effectsUntilCrash[node] {
+                effectsUntilCrash[node] = fuse - 1
                 if fuse <= 0 { net.isUp[node] = false }
             }
             guard net.isUp[node] else { return }
@@ -66,7 +66,7 @@ struct BroadcastWorld {
         }
     }
 
-    mutating func run(for span: Instant.Span) {
+    mutating func run(for span: Instant.TimeAmount) {
         let end = net.now + span
         while true {
             let due = nodes.indices.filter { net.isUp[$0] }.min { nodes[$0].deadline < nodes[$1].deadline }

@@ -60,13 +60,14 @@ import Testing
     private static let key = SharedKey(Array(0...15))
 
     private func seal(
-        _ own: UInt64, _ peers: [UInt64], cluster: UInt64 = 7, key: SharedKey? = nil
-    ) -> DatagramSeal {
-        DatagramSeal(
-            cluster: cluster, own: NodeID(own), peers: peers.map { NodeID($0) }, keys: key.map { [$0] } ?? [])
+        _ localID: UInt64, _ peers: [UInt64], cluster: UInt64 = 7, key: SharedKey? = nil
+    ) -> DatagramCodec {
+        DatagramCodec(
+            cluster: cluster, localID: NodeID(localID), peers: peers.map { NodeID($0) },
+            keys: key.map { [$0] } ?? [])
     }
 
-    private func refusal(_ bytes: [UInt8], by seal: DatagramSeal) -> DatagramRefusal? {
+    private func rejection(_ bytes: [UInt8], by seal: DatagramCodec) -> DatagramRejection? {
         do {
             _ = try seal.open(bytes[...])
             return nil
@@ -76,10 +77,10 @@ import Testing
     }
 
     @Test(arguments: [nil, Self.key]) func `what is sent arrives`(key: SharedKey?) throws {
-        for count in [0, 1, Datagram.longest] {
+        for count in [0, 1, Datagram.maxContentBytes] {
             let content = [UInt8](repeating: 5, count: count)
             let bytes = seal(1, [2], key: key).seal(content, for: .clocks, to: NodeID(2))
-            #expect(bytes.count <= DatagramSeal.longestDatagram)
+            #expect(bytes.count <= DatagramCodec.maxDatagramBytes)
             let got = try seal(2, [1], key: key).open(bytes[...])
             #expect(got == Datagram(sender: NodeID(1), service: .clocks, content: content))
         }
@@ -87,18 +88,18 @@ import Testing
 
     @Test func `what is not meant for this node, or not from one of us, is dropped by name`() {
         let bytes = seal(1, [2]).seal([1, 2, 3], for: .membership, to: NodeID(2))
-        #expect(refusal(bytes, by: seal(2, [1], cluster: 8)) == .cluster)
-        #expect(refusal(bytes, by: seal(3, [1, 2])) == .misdirected)
-        #expect(refusal(bytes, by: seal(2, [3])) == .misdirected)
+        #expect(rejection(bytes, by: seal(2, [1], cluster: 8)) == .cluster)
+        #expect(rejection(bytes, by: seal(3, [1, 2])) == .misdirected)
+        #expect(rejection(bytes, by: seal(2, [3])) == .misdirected)
         // A node's own datagram, sent back to it.
-        #expect(refusal(bytes, by: seal(1, [2])) == .misdirected)
-        #expect(refusal(bytes, by: seal(2, [1], key: Self.key)) == .unsealed)
+        #expect(rejection(bytes, by: seal(1, [2])) == .misdirected)
+        #expect(rejection(bytes, by: seal(2, [1], key: Self.key)) == .unsealed)
         let sealed = seal(1, [2], key: Self.key).seal([1, 2, 3], for: .membership, to: NodeID(2))
-        #expect(refusal(sealed, by: seal(2, [1])) == .unsealed)
-        #expect(refusal(sealed, by: seal(2, [1], key: SharedKey(Array(1...16)))) == .seal)
-        #expect(refusal([], by: seal(2, [1])) == .malformed)
-        #expect(refusal([2] + bytes.dropFirst(), by: seal(2, [1])) == .version)
-        #expect(refusal(bytes + [UInt8](repeating: 0, count: 1_300), by: seal(2, [1])) == .malformed)
+        #expect(rejection(sealed, by: seal(2, [1])) == .unsealed)
+        #expect(rejection(sealed, by: seal(2, [1], key: SharedKey(Array(1...16)))) == .seal)
+        #expect(rejection([], by: seal(2, [1])) == .malformed)
+        #expect(rejection([2] + bytes.dropFirst(), by: seal(2, [1])) == .version)
+        #expect(rejection(bytes + [UInt8](repeating: 0, count: 1_300), by: seal(2, [1])) == .malformed)
     }
 
     @Test func `a service of the future is named`() {
@@ -106,26 +107,26 @@ import Testing
         bytes[12] = 200
         var writer = ByteWriter(continuing: Array(bytes))
         writer.fixed(CRC32C.checksum(bytes))
-        #expect(refusal(writer.bytes, by: seal(2, [1])) == .service)
+        #expect(rejection(writer.bytes, by: seal(2, [1])) == .service)
     }
 
     @Test(arguments: [nil, Self.key]) func `whatever is changed on the way is found out`(key: SharedKey?) {
         let receiver = seal(2, [1], key: key)
         let bytes = seal(1, [2], key: key).seal(Array(0..<100), for: .clocks, to: NodeID(2))
-        for place in bytes.indices {
+        for index in bytes.indices {
             for bit in 0..<8 {
                 var damaged = bytes
-                damaged[place] ^= 1 << UInt8(bit)
-                #expect(refusal(damaged, by: receiver) != nil, "byte \(place), bit \(bit)")
+                damaged[index] ^= 1 << UInt8(bit)
+                #expect(rejection(damaged, by: receiver) != nil, "byte \(index), bit \(bit)")
             }
-            #expect(refusal(Array(bytes[..<place]), by: receiver) != nil, "cut at \(place)")
+            #expect(rejection(Array(bytes[..<index]), by: receiver) != nil, "cut at \(index)")
         }
-        var random = SeededGenerator(seed: 3)
+        var random = SeededRandom(seed: 3)
         for _ in 0..<5_000 {
             let count = Int(random.next(below: 80))
             let rubbish =
                 [1, key == nil ? 0 : 1] + (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-            #expect(refusal(rubbish, by: receiver) != nil)
+            #expect(rejection(rubbish, by: receiver) != nil)
         }
     }
 }

@@ -13,19 +13,19 @@ import Testing
 
     /// Exchanges payloads between two links, delivering each immediately.
     private func exchange(_ a: inout Link, _ b: inout Link, at now: Instant) -> [Link.Effect] {
-        var told: [Link.Effect] = []
+        var effects: [Link.Effect] = []
         for _ in 0..<8 {
-            for effect in flush(&a, at: now) { pass(effect, to: &b, at: now, &told) }
-            for effect in flush(&b, at: now) { pass(effect, to: &a, at: now, &told) }
+            for effect in flush(&a, at: now) { pass(effect, to: &b, at: now, &effects) }
+            for effect in flush(&b, at: now) { pass(effect, to: &a, at: now, &effects) }
         }
-        return told
+        return effects
     }
 
     private func pass(
-        _ effect: Link.Effect, to link: inout Link, at now: Instant, _ told: inout [Link.Effect]
+        _ effect: Link.Effect, to link: inout Link, at now: Instant, _ effects: inout [Link.Effect]
     ) {
-        guard case .transmit(let payload) = effect else { return told.append(effect) }
-        link.receive(payload[...], at: now, into: &told)
+        guard case .transmit(let payload) = effect else { return effects.append(effect) }
+        link.receive(payload[...], at: now, into: &effects)
     }
 
     private func flush(_ link: inout Link, at now: Instant) -> [Link.Effect] {
@@ -39,10 +39,12 @@ import Testing
         effects.compactMap { if case .transmit(let payload) = $0 { payload } else { nil } }
     }
 
-    private func send(_ link: inout Link, _ rung: LinkRung, _ bytes: [UInt8] = [1], at now: Instant) throws
+    private func send(
+        _ link: inout Link, _ guarantee: DeliveryGuarantee, _ bytes: [UInt8] = [1], at now: Instant
+    ) throws
         -> UInt64
     {
-        try link.send(bytes, kind: 0, on: rung, expires: now + .seconds(60), at: now)
+        try link.send(bytes, kind: 0, on: guarantee, expires: now + .seconds(60), at: now)
     }
 
     /// Returns two connected links.
@@ -60,7 +62,7 @@ import Testing
     /// Encodes a payload with this header and these messages.
     private func payload(
         _ source: UInt64, _ target: UInt64, floor: UInt64 = 1, next: UInt64 = 1, bitmap: [UInt8] = [],
-        _ frames: [(rung: LinkRung, place: UInt64)] = []
+        _ frames: [(rung: DeliveryGuarantee, place: UInt64)] = []
     ) -> ArraySlice<UInt8> {
         var writer = ByteWriter()
         writer.byte(1)
@@ -70,7 +72,7 @@ import Testing
         writer.varint(next)
         writer.byte(UInt8(bitmap.count))
         writer.raw(bitmap)
-        for frame in frames { LinkFrame.write(frame.rung, kind: 0, place: frame.place, [8], to: &writer) }
+        for frame in frames { LinkFrame.write(frame.rung, kind: 0, offset: frame.place, [8], to: &writer) }
         return writer.bytes[...]
     }
 
@@ -107,7 +109,7 @@ import Testing
             let effects = receive(&a, whole.prefix(count))
             #expect(effects == [] || effects.allSatisfy { if case .deliver = $0 { true } else { false } })
         }
-        var random = SeededGenerator(seed: 2)
+        var random = SeededRandom(seed: 2)
         for round in 0..<30_000 {
             if round % 100 == 0 { (a, _) = try pair() }
             _ = try? send(&a, .fifo, at: Self.start)
@@ -116,11 +118,11 @@ import Testing
             for _ in 0..<(1 + random.next(below: 3)) {
                 // Mostly leave the incarnations intact, so that the rest of the payload gets parsed.
                 let from: UInt64 = random.next(below: 10) == 0 ? 0 : 17
-                let place = Int(from + random.next(below: UInt64(bytes.count) - from))
-                bytes[place] = UInt8(truncatingIfNeeded: random.next())
+                let index = Int(from + random.next(below: UInt64(bytes.count) - from))
+                bytes[index] = UInt8(truncatingIfNeeded: random.next())
             }
             _ = receive(&a, bytes[...])
-            #expect(a.load.bytes >= 0 && a.reception.heldCount <= Reception.window)
+            #expect(a.load.bytes >= 0 && a.receiveWindow.heldCount <= ReceiveWindow.window)
         }
         // Repeatedly move the floor far ahead.
         (a, _) = try pair()
@@ -158,42 +160,46 @@ import Testing
         _ = exchange(&a, &b, at: Self.start)
         var next = link(10)
         let number = try send(&next, .fifo, at: Self.start)
-        let told =
+        let effects =
             exchange(&a, &next, at: Self.start) + exchange(&a, &next, at: Self.start + .milliseconds(5))
-        #expect(told.contains(.acknowledged(number)))
-        #expect(told.contains { if case .deliver(let message) = $0 { message.rung == .fifo } else { false } })
+        #expect(effects.contains(.acknowledged(number)))
+        #expect(
+            effects.contains {
+                if case .deliver(let message) = $0 { message.guarantee == .fifo } else { false }
+            })
         #expect(a.counters.malformed == 0 && next.counters.malformed == 0)
     }
 
     @Test func `a window that is full, and whatever is too long or too late, is refused by name`() throws {
         var options = LinkOptions()
-        (options.mostMessages, options.mostBytes) = (8, 2_000)
+        (options.maxMessages, options.maxBytes) = (8, 2_000)
         var a = link(5, options)
-        func refusal(_ count: Int, _ rung: LinkRung, expires: Instant) -> LinkRefusal? {
-            do throws(LinkRefusal) {
+        func rejection(_ count: Int, _ guarantee: DeliveryGuarantee, expires: Instant) -> LinkRejection? {
+            do throws(LinkRejection) {
                 _ = try a.send(
-                    [UInt8](repeating: 0, count: count), kind: 0, on: rung, expires: expires, at: Self.start)
+                    [UInt8](repeating: 0, count: count), kind: 0, on: guarantee, expires: expires,
+                    at: Self.start)
                 return nil
             } catch { return error }
         }
         let late = Self.start + .seconds(1)
-        #expect(refusal(1_025, .perfect, expires: late) == .tooLong)
-        #expect(refusal(1, .perfect, expires: Self.start) == .expired)
-        #expect(refusal(1_000, .perfect, expires: late) == nil)
-        #expect(refusal(1_000, .stubborn, expires: late) == nil)
-        #expect(refusal(1, .fifo, expires: late) == .full)
-        #expect(refusal(1, .fairLoss, expires: late) == .full)
-        #expect(a.counters[.perfect].refused == 2 && a.counters[.fifo].refused == 1)
-        var told: [Link.Effect] = []
-        a.wake(at: late, into: &told)
-        #expect(told == [.expired(1, wasSent: false), .expired(2, wasSent: false)])
-        for _ in 0..<8 { #expect(refusal(0, .fairLoss, expires: late + .seconds(1)) == nil) }
-        #expect(refusal(0, .fairLoss, expires: late) == .full)
+        #expect(rejection(1_025, .perfect, expires: late) == .tooLong)
+        #expect(rejection(1, .perfect, expires: Self.start) == .expired)
+        #expect(rejection(1_000, .perfect, expires: late) == nil)
+        #expect(rejection(1_000, .stubborn, expires: late) == nil)
+        #expect(rejection(1, .fifo, expires: late) == .full)
+        #expect(rejection(1, .fairLoss, expires: late) == .full)
+        #expect(a.counters[.perfect].rejected == 2 && a.counters[.fifo].rejected == 1)
+        var effects: [Link.Effect] = []
+        a.wake(at: late, into: &effects)
+        #expect(effects == [.expired(1, wasSent: false), .expired(2, wasSent: false)])
+        for _ in 0..<8 { #expect(rejection(0, .fairLoss, expires: late + .seconds(1)) == nil) }
+        #expect(rejection(0, .fairLoss, expires: late) == .full)
     }
 
     @Test func `what came too early is held up to a bound, and sent again beyond it`() throws {
         var options = LinkOptions()
-        options.mostHeldBytes = 3
+        options.maxHeldBytes = 3
         var (a, _) = try pair(options)
         let effects = receive(&a, payload(9, 5, floor: 2, (1..<6).map { (.fifo, UInt64($0)) }))
         #expect(effects == [])
@@ -206,15 +212,15 @@ import Testing
     @Test func `acknowledgements wait for company, but not for long`() throws {
         var (a, b) = try pair()
         _ = try send(&a, .perfect, at: Self.start)
-        var told: [Link.Effect] = []
-        for effect in flush(&a, at: Self.start) { pass(effect, to: &b, at: Self.start, &told) }
+        var effects: [Link.Effect] = []
+        for effect in flush(&a, at: Self.start) { pass(effect, to: &b, at: Self.start, &effects) }
         #expect(payloads(flush(&b, at: Self.start)) == [])
         #expect(b.deadline == Self.start + b.options.acknowledgementDelay)
         #expect(payloads(flush(&b, at: b.deadline)).count == 1)
         // Two payloads are acknowledged immediately.
         for _ in 0..<2 {
             _ = try send(&a, .perfect, at: Self.start)
-            for effect in flush(&a, at: Self.start) { pass(effect, to: &b, at: Self.start, &told) }
+            for effect in flush(&a, at: Self.start) { pass(effect, to: &b, at: Self.start, &effects) }
         }
         #expect(payloads(flush(&b, at: Self.start)).count == 1)
     }
@@ -224,31 +230,33 @@ import Testing
         let before = a.roundTrip
         let number = try send(&a, .perfect, at: Self.start)
         _ = flush(&a, at: Self.start)
-        var times: [Instant.Span] = []
+        var times: [Instant.TimeAmount] = []
         var now = Self.start
         var last: [[UInt8]] = []
         for attempts in 2...16 {
             times.append(a.deadline - now)
             now = a.deadline
             let effects = flush(&a, at: now)
-            #expect(effects.contains { $0 == .repeated(number, attempts: attempts) })
+            #expect(effects.contains { $0 == .retransmitted(number, attempts: attempts) })
             last = payloads(effects)
             #expect(last.count == 1)
         }
         // The first timeouts stay at the minimum, plus up to 25 % of jitter.
-        let least = a.options.shortestTimeout
-        for time in times[..<6] { #expect(time >= least && time.nanoseconds <= least.nanoseconds * 5 / 4) }
+        let minimum = a.options.minTimeout
+        for time in times[..<6] {
+            #expect(time >= minimum && time.nanoseconds <= minimum.nanoseconds * 5 / 4)
+        }
         for (early, late) in zip(times[5...], times[6...]) {
             // Then they double, up to the maximum.
-            #expect(late > early || late >= a.options.longestTimeout)
-            #expect(late.nanoseconds <= a.options.longestTimeout.nanoseconds * 5 / 4)
+            #expect(late > early || late >= a.options.maxTimeout)
+            #expect(late.nanoseconds <= a.options.maxTimeout.nanoseconds * 5 / 4)
         }
-        #expect(times[14] >= a.options.longestTimeout)
+        #expect(times[14] >= a.options.maxTimeout)
         #expect(a.counters[.perfect].retransmitted == 15)
-        var told: [Link.Effect] = []
-        b.receive(last[0][...], at: now, into: &told)
+        var effects: [Link.Effect] = []
+        b.receive(last[0][...], at: now, into: &effects)
         now = now + .seconds(1)
-        for payload in payloads(flush(&b, at: now)) { a.receive(payload[...], at: now, into: &told) }
+        for payload in payloads(flush(&b, at: now)) { a.receive(payload[...], at: now, into: &effects) }
         #expect(a.load == (0, 0))
         #expect(a.roundTrip == before)
     }
@@ -271,43 +279,43 @@ import Testing
         _ = flush(&a, at: Self.start)
         let later = Self.start + .milliseconds(5)
         for _ in 0..<2 { _ = try send(&a, .perfect, at: later) }
-        var told: [Link.Effect] = []
-        for effect in flush(&a, at: later) { pass(effect, to: &b, at: later, &told) }
-        for effect in flush(&b, at: later) { pass(effect, to: &a, at: later, &told) }
+        var effects: [Link.Effect] = []
+        for effect in flush(&a, at: later) { pass(effect, to: &b, at: later, &effects) }
+        for effect in flush(&b, at: later) { pass(effect, to: &a, at: later, &effects) }
         #expect(payloads(flush(&a, at: later)).count == 1)
         #expect(a.counters[.perfect].retransmitted == 1)
-        #expect(later - Self.start < a.options.shortestTimeout)
+        #expect(later - Self.start < a.options.minTimeout)
     }
 
     @Test func `no more messages are under way than there are numbers in the window`() throws {
         var (a, b) = try pair()
         for _ in 0..<1_000 { _ = try send(&a, .perfect, at: Self.start) }
-        var told: [Link.Effect] = []
+        var effects: [Link.Effect] = []
         let sent = flush(&a, at: Self.start)
         #expect(a.next - a.base == 768)
-        for effect in sent { pass(effect, to: &b, at: Self.start, &told) }
-        told += exchange(&a, &b, at: Self.start)
-        told += exchange(&a, &b, at: Self.start + .milliseconds(5))
-        let delivered = told.filter { if case .deliver = $0 { true } else { false } }
-        let acknowledged = told.filter { if case .acknowledged = $0 { true } else { false } }
+        for effect in sent { pass(effect, to: &b, at: Self.start, &effects) }
+        effects += exchange(&a, &b, at: Self.start)
+        effects += exchange(&a, &b, at: Self.start + .milliseconds(5))
+        let delivered = effects.filter { if case .deliver = $0 { true } else { false } }
+        let acknowledged = effects.filter { if case .acknowledged = $0 { true } else { false } }
         #expect(delivered.count == 1_000 && acknowledged.count == 1_000)
     }
 
     @Test func `numbers are noted whatever their order, and shown as they are`() throws {
-        var random = SeededGenerator(seed: 3)
+        var random = SeededRandom(seed: 3)
         for _ in 0..<200 {
-            var reception = Reception()
+            var reception = ReceiveWindow()
             var model: Set<UInt64> = []
             var next: UInt64 = 1
             for _ in 0..<200 {
-                var number = reception.next + random.next(below: UInt64(Reception.window))
+                var number = reception.next + random.next(below: UInt64(ReceiveWindow.window))
                 if random.next(below: 3) == 0 { number = reception.next }
                 if random.next(below: 40) == 0 {
                     reception.skip(to: number)
                     model.formUnion(1..<number)
                 } else {
                     #expect(reception.has(number) == model.contains(number))
-                    reception.note(number)
+                    reception.record(number)
                     model.insert(number)
                 }
                 while model.contains(next) { next += 1 }
@@ -318,9 +326,9 @@ import Testing
                 #expect(Int(writer.bytes[0]) == writer.count - 1)
                 #expect(writer.count == 1 || writer.bytes.last != 0)
                 var shown: [UInt64] = []
-                for (place, byte) in writer.bytes.dropFirst().enumerated() {
+                for (index, byte) in writer.bytes.dropFirst().enumerated() {
                     for bit in 0..<8 where byte >> UInt8(bit) & 1 == 1 {
-                        shown.append(next + UInt64(place * 8 + bit))
+                        shown.append(next + UInt64(index * 8 + bit))
                     }
                 }
                 #expect(shown == model.filter { $0 > next }.sorted())

@@ -22,14 +22,14 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         var sent: [[(Int, UInt64)]] = [[], []]
         for label in 0..<count {
             let node = Int(world.random.next(below: 2))
-            let rung: LinkRung = world.random.next(below: 2) == 0 ? .perfect : .fifo
+            let guarantee: DeliveryGuarantee = world.random.next(below: 2) == 0 ? .perfect : .fifo
             let size = Int(world.random.next(below: 1_000))
             let number = try world.send(
-                labelled(label, size: size), on: rung, from: node, to: 1 - node)
+                labelled(label, size: size), on: guarantee, from: node, to: 1 - node)
             sent[node].append((label, number))
             guard world.random.next(below: 4) == 0 else { continue }
             world.flush(node, 1 - node)
-            world.run(for: world.random.next(in: .zero..<Instant.Span.milliseconds(5)))
+            world.run(for: world.random.next(in: .zero..<Instant.TimeAmount.milliseconds(5)))
         }
         for node in 0..<2 { world.flush(node, 1 - node) }
         world.run(for: .seconds(120))
@@ -65,8 +65,8 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         var highest = -1
         for message in got {
             let label = label(message.bytes)
-            if message.rung == .fifo { #expect(label > highest, "\(label) after \(highest)") }
-            highest = max(highest, message.rung == .fifo ? label : -1)
+            if message.guarantee == .fifo { #expect(label > highest, "\(label) after \(highest)") }
+            highest = max(highest, message.guarantee == .fifo ? label : -1)
         }
     }
 
@@ -81,15 +81,15 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         for round in 0..<12 {
             for _ in 0..<40 {
                 let node = Int(world.random.next(below: 2))
-                let rung: LinkRung = label % 2 == 0 ? .perfect : .fifo
+                let guarantee: DeliveryGuarantee = label % 2 == 0 ? .perfect : .fifo
                 let long = world.random.next(below: 4) > 0
                 let number = try world.send(
-                    labelled(label, size: 100), on: rung, from: node, to: 1 - node,
+                    labelled(label, size: 100), on: guarantee, from: node, to: 1 - node,
                     for: long ? .seconds(86_400) : .milliseconds(30))
                 open[node][number] = label
                 label += 1
                 world.flush(node, 1 - node)
-                world.run(for: world.random.next(in: .zero..<Instant.Span.milliseconds(40)))
+                world.run(for: world.random.next(in: .zero..<Instant.TimeAmount.milliseconds(40)))
             }
             let node = Int(world.random.next(below: 2))
             check(&world, open)
@@ -119,11 +119,11 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
                 }
             }
             for (number, label) in open[node] {
-                let told = outcomes[number] ?? []
-                #expect(told.count <= 1, "\(label): \(told)")
-                if isOver { #expect(told.count == 1, "nobody was told of \(label)") }
-                if case .expired(_, wasSent: false)? = told.first { #expect(got[label] == nil) }
-                guard isOver, case .acknowledged? = told.first else { continue }
+                let reported = outcomes[number] ?? []
+                #expect(reported.count <= 1, "\(label): \(reported)")
+                if isOver { #expect(reported.count == 1, "nobody was told of \(label)") }
+                if case .expired(_, wasSent: false)? = reported.first { #expect(got[label] == nil) }
+                guard isOver, case .acknowledged? = reported.first else { continue }
                 // A FIFO message may still have been buffered when the receiving process ended.
                 if label % 2 == 0 { #expect(got[label] == 1, "\(label) was acknowledged and not delivered") }
             }
@@ -135,7 +135,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
 
     private func expectOrderPerSender(_ heard: [LinkWorld.Heard]) {
         var last = -1
-        for case .deliver(let message) in heard.map(\.effect) where message.rung == .fifo {
+        for case .deliver(let message) in heard.map(\.effect) where message.guarantee == .fifo {
             let label = label(message.bytes)
             #expect(label > last)
             last = label
@@ -149,10 +149,10 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         var numbers: [UInt64: Int] = [:]
         for round in 0..<20 {
             world.isCut = round % 3 == 1
-            for place in 0..<20 {
-                let label = round * 20 + place
+            for index in 0..<20 {
+                let label = round * 20 + index
                 let number = try world.send(
-                    labelled(label), on: place % 3 == 0 ? .perfect : .fifo, from: 0, to: 1,
+                    labelled(label), on: index % 3 == 0 ? .perfect : .fifo, from: 0, to: 1,
                     for: world.random.next(in: .milliseconds(5)..<(.milliseconds(200))))
                 numbers[number] = label
             }
@@ -164,24 +164,24 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         expectOrderPerSender(world.heard.filter { $0.node == 1 })
         let got = Set(world.delivered(at: 1).map { label($0.bytes) })
         #expect(world.delivered(at: 1).count == got.count)
-        var told: [UInt64: Int] = [:]
+        var outcomes: [UInt64: Int] = [:]
         for heard in world.heard where heard.node == 0 {
             switch heard.effect {
             case .acknowledged(let number):
-                told[number, default: 0] += 1
+                outcomes[number, default: 0] += 1
                 // Buffered messages were released when their predecessors expired.
                 #expect(got.contains(numbers[number] ?? -1))
             case .expired(let number, let wasSent):
-                told[number, default: 0] += 1
+                outcomes[number, default: 0] += 1
                 if !wasSent { #expect(!got.contains(numbers[number] ?? -1)) }
-            case .connected(.answered, _), .repeated: break
+            case .connected(.answered, _), .retransmitted: break
             default: Issue.record("\(heard.effect)")
             }
         }
-        #expect(told.count == 400)
-        #expect(told.values.allSatisfy { $0 == 1 })
+        #expect(outcomes.count == 400)
+        #expect(outcomes.values.allSatisfy { $0 == 1 })
         #expect(world.links[0][1].counters[.fifo].expired > 0)
-        #expect(world.links[1][0].reception.heldCount == 0)
+        #expect(world.links[1][0].receiveWindow.heldCount == 0)
         // Nothing is left to do for either side.
         #expect(world.links[0][1].deadline == .never)
     }
@@ -204,11 +204,11 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         world.run(for: .seconds(100))
         #expect(world.delivered(at: 1).filter { $0.bytes == [1] }.count == late)
         #expect(world.delivered(at: 1).filter { $0.bytes == [2] }.count > 10)
-        let told = world.heard.filter { $0.node == 0 }.map(\.effect)
-        #expect(told.last == .expired(second, wasSent: true))
+        let outcomes = world.heard.filter { $0.node == 0 }.map(\.effect)
+        #expect(outcomes.last == .expired(second, wasSent: true))
         // Apart from the connection event, only retransmissions were reported.
-        #expect(told.dropLast().count { if case .repeated = $0 { false } else { true } } == 1)
-        #expect(told.contains(.repeated(second, attempts: 10)))
+        #expect(outcomes.dropLast().count { if case .retransmitted = $0 { false } else { true } } == 1)
+        #expect(outcomes.contains(.retransmitted(second, attempts: 10)))
         #expect(world.links[0][1].load == (0, 0))
     }
 
@@ -225,7 +225,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         let got = world.delivered(at: 1)
         #expect(got.count > 600 && got.count < 800)
         #expect(Set(got.map { label($0.bytes) }).count == got.count)
-        #expect(got.allSatisfy { $0.kind == 9 && $0.rung == .fairLoss })
+        #expect(got.allSatisfy { $0.kind == 9 && $0.guarantee == .fairLoss })
         #expect(world.links[0][1].deadline == .never)
     }
 }

@@ -6,7 +6,7 @@ import Primitives
 struct LinkWorld {
     struct Network {
         var loss: UInt64 = 30, duplication: UInt64 = 20
-        var delay = Instant.Span.microseconds(100)..<Instant.Span.milliseconds(20)
+        var delay = Instant.TimeAmount.microseconds(100)..<Instant.TimeAmount.milliseconds(20)
         /// The percentage of payloads that are replayed at a random later time.
         var replays: UInt64 = 0
     }
@@ -25,7 +25,7 @@ struct LinkWorld {
     }
 
     var now = Instant(nanoseconds: 1_000_000_000)
-    var random: SeededGenerator
+    var random: SeededRandom
     var network: Network
     var options: LinkOptions
     /// Indexed by node and peer.
@@ -39,7 +39,7 @@ struct LinkWorld {
     var steps = 0
 
     init(nodes: Int, network: Network = Network(), options: LinkOptions = LinkOptions(), seed: UInt64) {
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
         self.network = network
         self.options = options
         processes = (0..<nodes).map { UInt64(100 + $0) }
@@ -61,10 +61,11 @@ struct LinkWorld {
     }
 
     mutating func send(
-        _ bytes: [UInt8], kind: UInt8 = 0, on rung: LinkRung = .perfect, from node: Int, to peer: Int,
-        for span: Instant.Span = .seconds(86_400)
+        _ bytes: [UInt8], kind: UInt8 = 0, on guarantee: DeliveryGuarantee = .perfect, from node: Int,
+        to peer: Int,
+        for span: Instant.TimeAmount = .seconds(86_400)
     ) throws -> UInt64 {
-        try links[node][peer].send(bytes, kind: kind, on: rung, expires: now + span, at: now)
+        try links[node][peer].send(bytes, kind: kind, on: guarantee, expires: now + span, at: now)
     }
 
     mutating func flush(_ node: Int, _ peer: Int) {
@@ -80,7 +81,7 @@ struct LinkWorld {
                 heard.append(Heard(node: node, peer: peer, process: processes[node], effect: effect))
                 continue
             }
-            precondition(payload.count <= Datagram.longest, "a payload of \(payload.count) bytes")
+            precondition(payload.count <= Datagram.maxContentBytes, "a payload of \(payload.count) bytes")
             transmit(payload, node, peer)
         }
     }
@@ -98,7 +99,9 @@ struct LinkWorld {
         }
     }
 
-    private mutating func enqueue(_ payload: [UInt8], _ node: Int, _ peer: Int, after delay: Instant.Span) {
+    private mutating func enqueue(
+        _ payload: [UInt8], _ node: Int, _ peer: Int, after delay: Instant.TimeAmount
+    ) {
         let event = Event(at: now + delay, from: node, to: peer, payload: payload)
         var (low, high) = (0, pending.count)
         while low < high {
@@ -110,7 +113,7 @@ struct LinkWorld {
     }
 
     /// Advances virtual time by `span`.
-    mutating func run(for span: Instant.Span) {
+    mutating func run(for span: Instant.TimeAmount) {
         let end = now + span
         while step(until: end) {}
     }

@@ -37,7 +37,7 @@ private final class Cluster {
         let origin = SnapshotReference(position: .origin, configuration: configuration)
         let restored = Raft.Restored(hardState: HardState(), snapshot: origin, log: LogTerms())
         var limits = Replica.Limits()
-        limits.leastLevel = level
+        limits.minLevel = level
         counter += 1
         let replica = Replica(
             raft: Raft(options: Raft.Options(id: id), restored: restored, seed: counter, now: now),
@@ -83,8 +83,8 @@ private final class Cluster {
                 inboxes[node].append(.log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend)))
             case .post(let envelope):
                 deliver(envelope)
-                inboxes[node].append(.peerAnswered(envelope.to, batch: envelope.batch, nil))
-            case .answer(_, let envelope, _): if !envelope.messages.isEmpty { deliver(envelope) }
+                inboxes[node].append(.peerResponded(envelope.to, batch: envelope.batch, nil))
+            case .respond(_, let envelope, _): if !envelope.messages.isEmpty { deliver(envelope) }
             case .consistency(.hash(let keyspace, let round)):
                 var hasher = KeyspaceHasher(keyspace)
                 inboxes[node].append(.hashed(round, hasher.finish()))
@@ -130,7 +130,8 @@ private final class Cluster {
         cluster.run(seconds: 8, writing: true)
         #expect(cluster.outOfService == [old])
         let next = try #require(cluster.leader)
-        #expect(next != old && cluster.nodes[next].replica.raft.outOfServicePeers == [cluster.nodes[old].own])
+        #expect(
+            next != old && cluster.nodes[next].replica.raft.outOfServicePeers == [cluster.nodes[old].localID])
         // It still votes, so the cluster survives the loss of another node.
         cluster.down = [next]
         cluster.run(seconds: 5)
@@ -202,8 +203,8 @@ private final class Cluster {
         cluster.nodes[victim].injectDivergence(1)
         cluster.run(seconds: 16)
         let result = try #require(cluster.results[victim].last)
-        var node = cluster.makeNode(cluster.nodes[victim].own)
-        #expect(result.minority == [node.own])
+        var node = cluster.makeNode(cluster.nodes[victim].localID)
+        #expect(result.minority == [node.localID])
         node.receive(.result(result), from: NodeID(1), cluster.now, WallTime(milliseconds: 1))
         #expect(node.outOfService == nil)
     }

@@ -19,36 +19,36 @@ private struct Trio {
     init() {
         let configuration = Configuration(voters: Self.members)
         let origin = SnapshotReference(position: .origin, configuration: configuration)
-        nodes = Self.members.map { own in
+        nodes = Self.members.map { localID in
             let raft = Raft(
-                options: Raft.Options(id: own),
+                options: Raft.Options(id: localID),
                 restored: Raft.Restored(
                     hardState: HardState(), snapshot: origin, log: LogTerms(), configurations: []),
-                seed: own.rawValue, now: .zero)
+                seed: localID.rawValue, now: .zero)
             return Node(
-                cluster: ClusterID(7), peers: Self.members.filter { $0 != own },
+                cluster: ClusterID(7), peers: Self.members.filter { $0 != localID },
                 replica: Replica(
                     raft: raft, keyspace: Keyspace(), configuration: configuration, tail: [],
                     checkpoint: origin, now: .zero),
-                incarnation: own.rawValue)
+                incarnation: localID.rawValue)
         }
     }
 
     /// The index of the leader, if all nodes agree on it.
     var leader: Int? {
-        let told = Set(nodes.map(\.replica.raft.leader))
-        return told.count == 1 ? told.first?.flatMap { Self.members.firstIndex(of: $0) } : nil
+        let reported = Set(nodes.map(\.replica.raft.leader))
+        return reported.count == 1 ? reported.first?.flatMap { Self.members.firstIndex(of: $0) } : nil
     }
 
     /// Advances time until a condition holds. Returns false on timeout.
-    mutating func wait(_ span: Instant.Span, until isSo: (Trio) -> Bool) -> Bool {
+    mutating func wait(_ span: Instant.TimeAmount, until condition: (Trio) -> Bool) -> Bool {
         let end = now + span
-        while !isSo(self) {
+        while !condition(self) {
             guard now < end else { return false }
             now = now + .milliseconds(1)
             let events = waiting + nodes.indices.map { ($0, .timeout) }
             waiting = []
-            for (place, event) in events { step(place, event) }
+            for (index, event) in events { step(index, event) }
         }
         return true
     }
@@ -60,27 +60,27 @@ private struct Trio {
         step(leader, .write(Write(token: 1, requestID: id, operation: .compact(.zero), deadline: .never)))
     }
 
-    private mutating func step(_ place: Int, _ event: NodeEvent) {
+    private mutating func step(_ index: Int, _ event: NodeEvent) {
         let wall = WallTime(milliseconds: 1 + now.nanoseconds / 1_000_000)
-        nodes[place].step(event, at: now, wall: wall)
+        nodes[index].step(event, at: now, wall: wall)
         var effects: [NodeEffect] = []
-        nodes[place].endTurn(at: now, wall: wall, into: &effects)
-        for effect in effects { carryOut(effect, of: place) }
+        nodes[index].endTurn(at: now, wall: wall, into: &effects)
+        for effect in effects { carryOut(effect, of: index) }
     }
 
-    private mutating func carryOut(_ effect: NodeEffect, of place: Int) {
+    private mutating func carryOut(_ effect: NodeEffect, of index: Int) {
         switch effect {
-        case .log(.persist(let persist)) where place != hanging:
-            waiting.append((place, .log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend))))
+        case .log(.persist(let persist)) where index != hanging:
+            waiting.append((index, .log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend))))
         case .post(let envelope):
             // The request ID encodes the sender and the batch.
-            let request = PeerRequestID(UInt64(place) << 32 | envelope.batch)
+            let request = PeerRequestID(UInt64(index) << 32 | envelope.batch)
             guard let to = Self.members.firstIndex(of: envelope.to) else { return }
             waiting.append((to, .peerRequest(request, envelope, wantsJSON: false)))
-        case .answer(let request, let envelope, _):
+        case .respond(let request, let envelope, _):
             let asker = Int(request.rawValue >> 32)
             let batch = request.rawValue & 0xffff_ffff
-            waiting.append((asker, .peerAnswered(Self.members[place], batch: batch, envelope)))
+            waiting.append((asker, .peerResponded(Self.members[index], batch: batch, envelope)))
         default: break
         }
     }
@@ -95,7 +95,7 @@ private struct Trio {
         trio.hanging = leader
         #expect(!trio.wait(.seconds(5)) { $0.leader != leader })
         trio.write()
-        #expect(!trio.wait(Node.diskPatience) { $0.leader != leader })
+        #expect(!trio.wait(Node.diskStallThreshold) { $0.leader != leader })
         #expect(trio.wait(.milliseconds(100)) { $0.leader != nil && $0.leader != leader })
     }
 

@@ -87,7 +87,7 @@ import Wire
     }
 
     private mutating func isRejected(by peer: UInt64) {
-        node.noteForeignHistory(of: NodeID(peer))
+        node.recordForeignHistory(of: NodeID(peer))
         endTurn()
     }
 
@@ -114,12 +114,13 @@ import Wire
 
     @Test mutating func `an empty founder elects a cofounder that has an identity`() {
         node = Self.node(Keyspace())
-        let founders = (1...3).map { Founder(node: NodeID($0), disk: 10 + $0) }
-        var entitlement = Entitlement(
-            own: NodeID(1), peers: [NodeID(2), NodeID(3)],
-            standing: Standing(disk: 11, hasVote: true, founders: founders), newDisk: 5, at: now)
-        let testimony = Testimony(standing: .standing(Standing(disk: 12, hasVote: true, founders: founders)))
-        _ = entitlement.take(testimony, to: 1, from: NodeID(2), &node, at: now, wall: Self.wall)
+        let founders = (1...3).map { BootstrapDisk(node: NodeID($0), disk: 10 + $0) }
+        var entitlement = VoteEligibility(
+            localID: NodeID(1), peers: [NodeID(2), NodeID(3)],
+            voterState: VoterState(disk: 11, hasVote: true, bootstrapDisks: founders), newDisk: 5, at: now)
+        let reply = PeerStateReply(
+            voterState: .voterState(VoterState(disk: 12, hasVote: true, bootstrapDisks: founders)))
+        _ = entitlement.handle(reply, to: 1, from: NodeID(2), &node, at: now, wall: Self.wall)
         receive(Self.voteRequest, from: 2, Self.foreign)
         #expect(node.replica.raft.vote == NodeID(2))
     }
@@ -137,7 +138,7 @@ import Wire
         #expect(node.outOfService == nil)
         isRejected(by: 3)
         #expect(node.outOfService == .foreignHistory)
-        node.step(.peerAnswered(NodeID(3), batch: 1, nil), at: now, wall: Self.wall)
+        node.step(.peerResponded(NodeID(3), batch: 1, nil), at: now, wall: Self.wall)
         endTurn()
         #expect(node.outOfService == nil && node.historyGuard.foreignPeers == [NodeID(2)])
     }
@@ -231,7 +232,7 @@ import Wire
 
     @Test mutating func `a leftover's commit index does not keep a restored member from campaigning`() {
         node = Self.node(Self.restored)
-        node.hear(LogPosition(index: LogIndex(40), term: Term(3)), at: now, wall: Self.wall)
+        node.recordCommitted(LogPosition(index: LogIndex(40), term: Term(3)), at: now, wall: Self.wall)
         node.step(.timeout, at: now + .seconds(10), wall: Self.wall)
         #expect(node.replica.raft.role == .preCandidate)
     }

@@ -22,7 +22,7 @@ extension Instant {
 }
 
 /// A ``PeerLink`` behind a reference, because `#expect` can't call mutating methods.
-@dynamicMemberLookup private final class Trial {
+@dynamicMemberLookup private final class LinkBox {
     private var link = PeerLink(NodeID(2))
 
     subscript<Value>(dynamicMember path: WritableKeyPath<PeerLink, Value>) -> Value {
@@ -34,18 +34,19 @@ extension Instant {
     func enqueue(_ message: PeerMessage, at now: Instant = .zero) -> [RequestID] {
         link.enqueue(message, at: now)
     }
-    func note(_ envelope: Envelope, at now: Instant) -> Bool { link.note(envelope, at: now) }
-    func hold(_ request: PeerLink.Held) { link.hold(request) }
+    func note(_ envelope: Envelope, at now: Instant) -> Bool { link.record(envelope, at: now) }
+    func hold(_ request: PeerLink.HeldRequest) { link.hold(request) }
     func scheduleHeld(after sequence: UInt64) { link.scheduleHeld(after: sequence) }
     func forget(_ request: PeerRequestID) { link.forget(request) }
-    func nextAnswer(durable: UInt64, at now: Instant) -> (PeerLink.Held, [PeerMessage], batch: UInt64)? {
-        link.nextAnswer(durable: durable, at: now)
+    func nextAnswer(durable: UInt64, at now: Instant) -> (PeerLink.HeldRequest, [PeerMessage], batch: UInt64)?
+    {
+        link.nextResponse(durable: durable, at: now)
     }
     func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? { link.nextBatch(at: now) }
-    func answered(_ batch: UInt64, at now: Instant) { link.answered(batch, at: now) }
-    func thinness(at now: Instant) -> Int? { link.thinness(at: now) }
+    func answered(_ batch: UInt64, at now: Instant) { link.responded(batch, at: now) }
+    func thinness(at now: Instant) -> Int? { link.lowBandwidthEstimate(at: now) }
     func failed(_ batch: UInt64, reached: Bool) -> [RequestID] { link.failed(batch, reached: reached) }
-    func lost(_ batch: UInt64, isCut: Bool) { link.lost(batch, isCut: isCut) }
+    func lost(_ batch: UInt64, isPartitioned: Bool) { link.lost(batch, isPartitioned: isPartitioned) }
 }
 
 /// A ``BatchWindow`` behind a reference.
@@ -55,12 +56,12 @@ private final class Window {
 }
 
 @Suite struct PeerLinkTests {
-    private let link = Trial()
+    private let link = LinkBox()
 
     private func note(_ number: UInt64, bytes: Int = 1) -> PeerMessage {
         let body = [UInt8](repeating: 0, count: bytes)
         let id = RequestID(high: 0, low: number)
-        return .note(Note(sender: "n1", recipient: "n2", channel: "c", id: id, body: body))
+        return .inbox(InboxMessage(sender: "n1", recipient: "n2", channel: "c", id: id, body: body))
     }
 
     private func forward(_ numbers: ClosedRange<UInt64>) -> PeerMessage {
@@ -71,7 +72,7 @@ private final class Window {
 
     private func hold(_ number: UInt64, at now: Int) {
         link.hold(
-            PeerLink.Held(
+            PeerLink.HeldRequest(
                 id: PeerRequestID(number), since: .milliseconds(now), releaseAfter: .max, wantsJSON: false)
         )
     }
@@ -85,17 +86,17 @@ private final class Window {
     // MARK: Deliberately dropped batches
 
     @Test(arguments: [false, true]) func `a lost batch makes room, and tells as much as silence does`(
-        isCut: Bool
+        isCut isPartitioned: Bool
     ) throws {
         _ = link.enqueue(forward(1...2))
         let (_, batch) = try #require(link.nextBatch(at: .milliseconds(0)))
         #expect(link.inFlight.count == 1)
-        link.lost(batch, isCut: isCut)
+        link.lost(batch, isPartitioned: isPartitioned)
         #expect(link.inFlight.isEmpty)
-        #expect(link.roundTrip == nil && link.lastHeard == nil)
+        #expect(link.roundTrip == nil && link.lastContact == nil)
         // Its writes may have arrived, so a later failure returns none of them.
         #expect(link.failed(batch, reached: false).isEmpty)
-        #expect(link.failures == (isCut ? 2 : 1))
+        #expect(link.failures == (isPartitioned ? 2 : 1))
         #expect(link.isFailing)
         link.answered(batch, at: .milliseconds(9))
         #expect(link.roundTrip == nil)
@@ -208,7 +209,7 @@ private final class Window {
         var carried: [[UInt64]] = []
         while let (messages, batch) = link.nextBatch(at: .zero) {
             link.answered(batch, at: .zero)
-            carried.append(messages.map { if case .note(let note) = $0 { note.id.low } else { 0 } })
+            carried.append(messages.map { if case .inbox(let note) = $0 { note.id.low } else { 0 } })
         }
         #expect(carried == [[1, 2, 3], [4], [5]])
     }
@@ -284,11 +285,11 @@ private final class Window {
         #expect(isSentAgain(9...9, at: 1000))
         #expect(isSentAgain(5...5, at: 2010) && !isSentAgain(7...7, at: 2010))
         // The peer lacks earlier entries.
-        let refusal = AppendResponse(previous: .origin, outcome: .rejected(hint: .origin, last: .zero))
+        let rejection = AppendResponse(previous: .origin, outcome: .rejected(hint: .origin, last: .zero))
         var envelope = envelope(1)
         envelope.messages = [
             .consensus(
-                Message(from: NodeID(2), to: NodeID(1), term: Term(3), body: .appendResponse(refusal)))
+                Message(from: NodeID(2), to: NodeID(1), term: Term(3), body: .appendResponse(rejection)))
         ]
         #expect(link.note(envelope, at: .milliseconds(2011)))
         #expect(isSentAgain(7...7, at: 2012))
@@ -323,21 +324,21 @@ private final class Window {
     }
 
     @Test func `a request carries what the line does in about a second`() throws {
-        func room(after milliseconds: Int, bytes: Int = 200_000) throws -> Int {
+        func capacity(after milliseconds: Int, bytes: Int = 200_000) throws -> Int {
             _ = link.enqueue(note(1, bytes: bytes))
             link.answered(try #require(link.nextBatch(at: .zero)).batch, at: .milliseconds(milliseconds))
-            return link.room
+            return link.batchLimit
         }
-        let most = link.limits.batchBytes
-        #expect(try room(after: 100) == most)
-        #expect(try room(after: 2_000) == most / 2)
-        #expect(try room(after: 500) == most / 2)
-        #expect(try room(after: 5_000, bytes: 10) == most / 2, "that was not for its size")
-        for _ in 0..<9 { _ = try room(after: 2_000) }
-        #expect(link.room == link.limits.large)
+        let limit = link.limits.batchBytes
+        #expect(try capacity(after: 100) == limit)
+        #expect(try capacity(after: 2_000) == limit / 2)
+        #expect(try capacity(after: 500) == limit / 2)
+        #expect(try capacity(after: 5_000, bytes: 10) == limit / 2, "that was not for its size")
+        for _ in 0..<9 { _ = try capacity(after: 2_000) }
+        #expect(link.batchLimit == link.limits.large)
         let carried = try #require(link.thinness(at: .milliseconds(60_000)))
         #expect((100_000..<101_000).contains(carried) && link.thinness(at: .milliseconds(62_000)) == nil)
-        #expect(try room(after: 100) == 2 * link.limits.large)
+        #expect(try capacity(after: 100) == 2 * link.limits.large)
     }
 
     @Test func `writes come back when their request certainly never arrived`() throws {
@@ -371,14 +372,14 @@ private final class Window {
     }
 
     @Test func `too many messages give up the oldest half, and say which writes were among them`() {
-        #expect(link.hasRoomForNotes)
+        #expect(link.canQueueBestEffort)
         #expect(link.enqueue(forward(1...2)).isEmpty)
         for number in 2...link.limits.outbox { #expect(link.enqueue(note(UInt64(number))).isEmpty) }
-        #expect(!link.hasRoomForNotes)
+        #expect(!link.canQueueBestEffort)
         #expect(numbers(link.enqueue(forward(3...3))) == [1, 2])
-        let kept = link.limits.outbox + 1 - (link.limits.outbox + 1) / 2
-        #expect(link.outbox.count == kept)
-        #expect(link.dropped == UInt64(link.limits.outbox + 1 - kept))
+        let retained = link.limits.outbox + 1 - (link.limits.outbox + 1) / 2
+        #expect(link.outbox.count == retained)
+        #expect(link.dropped == UInt64(link.limits.outbox + 1 - retained))
         #expect(link.outbox.last == forward(3...3))
     }
 
@@ -390,7 +391,7 @@ private final class Window {
         #expect(link.note(envelope(2), at: .milliseconds(5)))
         #expect(link.received == 4)
         #expect(link.duplicates == 1)
-        #expect(link.lastHeard == .milliseconds(5))
+        #expect(link.lastContact == .milliseconds(5))
     }
 
     @Test func `hearing from a peer ends its failing`() {
@@ -427,7 +428,7 @@ private final class Window {
 
     @Test(arguments: 1...20 as ClosedRange<UInt64>)
     func `tells what a set would tell of the newest batches`(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         let window = Window()
         var model = Model()
         for _ in 0..<4_000 {

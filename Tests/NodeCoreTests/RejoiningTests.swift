@@ -15,7 +15,7 @@ import Wire
     private var node: Node
     private var batch: UInt64 = 0
     /// The commands that the node has proposed.
-    private var asked: [[UInt8]] = []
+    private var request: [[UInt8]] = []
 
     init() {
         let origin = SnapshotReference(position: .origin, configuration: Self.configuration)
@@ -46,8 +46,8 @@ import Wire
                     events.append(.log(.persisted(sequence: persist.sequence, thenSend: persist.thenSend)))
                 case .post(let envelope):
                     take(envelope)
-                    events.append(.peerAnswered(envelope.to, batch: envelope.batch, nil))
-                case .answer(_, let envelope, _): take(envelope)
+                    events.append(.peerResponded(envelope.to, batch: envelope.batch, nil))
+                case .respond(_, let envelope, _): take(envelope)
                 default: break
                 }
             }
@@ -55,11 +55,11 @@ import Wire
     }
 
     private mutating func take(_ envelope: Envelope) {
-        for case .forward(let forward) in envelope.messages { asked += forward.commands }
+        for case .forward(let forward) in envelope.messages { request += forward.commands }
     }
 
     /// Delivers a message from the leader.
-    private mutating func hear(_ body: Message.Body) {
+    private mutating func receive(_ body: Message.Body) {
         batch += 1
         let message = Message(from: Self.leader, to: NodeID(1), term: Term(1), body: body)
         let envelope = Envelope(
@@ -72,18 +72,18 @@ import Wire
     private mutating func wait(seconds: Int) {
         for _ in 0..<seconds * 10 {
             now = now + .milliseconds(100)
-            hear(.heartbeat(Heartbeat(commit: .zero, round: 0)))
+            receive(.heartbeat(Heartbeat(commit: .zero, round: 0)))
         }
     }
 
     @Test mutating func `what was asked for shows that all is there, however late it comes`() throws {
         wait(seconds: 9)
-        #expect((4...6).contains(asked.count), "asked \(asked.count) times")
-        let command = try #require(asked.first)
+        #expect((4...6).contains(request.count), "asked \(request.count) times")
+        let command = try #require(request.first)
         let entry = Entry(index: LogIndex(1), term: Term(1), kind: .command, payload: command)
-        hear(.append(Append(previous: .origin, entries: [entry], commit: .zero)))
+        receive(.append(Append(previous: .origin, entries: [entry], commit: .zero)))
         #expect(!node.hasCaughtUp, "it is not committed")
-        hear(.heartbeat(Heartbeat(commit: .zero, round: 0, leaderCommit: LogIndex(1))))
+        receive(.heartbeat(Heartbeat(commit: .zero, round: 0, leaderCommit: LogIndex(1))))
         #expect(node.hasCaughtUp)
     }
 
@@ -91,7 +91,7 @@ import Wire
         _ holdsIt: Bool
     ) throws {
         wait(seconds: 1)
-        let command = try #require(asked.first)
+        let command = try #require(request.first)
         var keyspace = Keyspace()
         if holdsIt {
             _ = keyspace.apply(encoded: command, index: LogIndex(1), term: Term(1))
@@ -100,10 +100,10 @@ import Wire
         }
         let reference = SnapshotReference(
             position: LogPosition(index: LogIndex(1), term: Term(1)), configuration: Self.configuration)
-        hear(.installSnapshot(reference))
+        receive(.installSnapshot(reference))
         step(.checkpoint(.snapshotLoaded(keyspace, reference)))
         #expect(node.hasCaughtUp == holdsIt)
         wait(seconds: 1)
-        #expect(asked.count == (holdsIt ? 1 : 2), "else it asks at once for another one")
+        #expect(request.count == (holdsIt ? 1 : 2), "else it asks at once for another one")
     }
 }

@@ -29,7 +29,7 @@ import Testing
 
     /// Serves a part of a file. Returns false if it is found corrupt.
     private mutating func send(_ bytes: [UInt8], _ range: Range<Int>, of index: UInt64 = 100) -> Bool {
-        served.take(
+        served.verify(
             Array(bytes[range]), of: Self.position(index), at: UInt64(range.lowerBound),
             total: UInt64(bytes.count))
     }
@@ -67,11 +67,11 @@ import Testing
     }
 
     @Test mutating func `damage is told at once, and then ever more seldom`() {
-        served.noteDamage(of: Self.position(100), "rot")
+        served.markDamaged(of: Self.position(100), "rot")
         var now = Instant.zero + .seconds(1)
         for pause in [10, 20, 40, 80, 160, 300, 300] {
-            let told = served.report(Self.position(100), at: now)
-            #expect(told == "rot")
+            let reported = served.report(Self.position(100), at: now)
+            #expect(reported == "rot")
             now = now + .seconds(pause)
             let early = served.report(Self.position(100), at: now + .milliseconds(-1))
             #expect(early == nil, "after \(pause) s")
@@ -81,10 +81,10 @@ import Testing
         #expect(!served.isDamaged(Self.position(100)))
         let isSound = send(Self.bytes, 0..<Self.bytes.count)
         #expect(isSound)
-        served.noteDamage(of: Self.position(100), "rot again")
+        served.markDamaged(of: Self.position(100), "rot again")
         for pause in [10, 20] {
-            let told = served.report(Self.position(100), at: now)
-            #expect(told == "rot again")
+            let reported = served.report(Self.position(100), at: now)
+            #expect(reported == "rot again")
             now = now + .seconds(pause)
         }
         let other = served.report(Self.position(99), at: now)

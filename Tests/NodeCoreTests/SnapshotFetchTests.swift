@@ -89,11 +89,11 @@ import Wire
     }
 
     @Test mutating func `a fetch of which nothing comes is given up, with more patience each time`() {
-        for patience in [5, 10, 20, 30, 30] {
+        for timeout in [5, 10, 20, 30, 30] {
             #expect(offer(10) != nil)
-            now = now + .milliseconds(1000 * patience - 1)
+            now = now + .milliseconds(1000 * timeout - 1)
             _ = step(.timeout)
-            #expect(offer(10) == nil, "still on its way after \(patience) s")
+            #expect(offer(10) == nil, "still on its way after \(timeout) s")
             now = now + .milliseconds(1)
             _ = step(.timeout)
         }

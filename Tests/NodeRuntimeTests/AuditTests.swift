@@ -11,38 +11,40 @@ import WatchProtocol
 
 @testable import NodeRuntime
 
-private let api = NativeAPI(
-    settings: NativeAPI.Settings(
+private let api = HTTPAPI(
+    settings: HTTPAPI.Settings(
         nodeName: "n1", advertisedURL: "http://n1:1", clusterName: "test", version: "0.1.0"))
 
 private func record(_ path: String, by user: String = "zoe", _ problem: ProblemCode? = nil) -> AuditRecord {
     let request = HTTP.Request(method: .put, target: path, fields: [("host", "n1")], body: [1])
     let (plan, route) = api.planAndRoute(for: request)
     var record = AuditRecord(.of(request, plan, on: route))
-    (record.who, record.status, record.problem) = (Principal(user: user), problem?.status ?? 200, problem)
+    (record.principal, record.status, record.problem) = (
+        Principal(user: user), problem?.status ?? 200, problem
+    )
     return record
 }
 
 @Suite struct `Audit trail` {
-    private let trail = AuditTrail(process: 0x10, isWritten: false)
+    private let trail = AuditTrail(process: 0x10, hasFile: false)
 
-    private func numbers(_ query: AuditQuery = AuditQuery(), after place: UInt64 = 0, most: Int = 10)
+    private func numbers(_ query: AuditQuery = AuditQuery(), after index: UInt64 = 0, limit: Int = 10)
         -> [UInt64]
     {
-        trail.records(query, after: place, most: most).records.map(\.id.number)
+        trail.records(query, after: index, limit: limit).records.map(\.id.number)
     }
 
     @Test func `keeps so many of each kind, and refusals push no change out`() {
-        trail.note(record("/kv/a"))
+        trail.record(record("/kv/a"))
         for number in 0..<6_000 {
             var record = record("/kv/a", .permissionDenied)
             record.address = "\(number)"
-            trail.note(record)
+            trail.record(record)
         }
-        #expect(trail.placed == 6_001)
-        #expect(numbers(most: 2) == [1, 1_002])
+        #expect(trail.lastPosition == 6_001)
+        #expect(numbers(limit: 2) == [1, 1_002])
         #expect(trail.dropped(AuditQuery()) == 1_001)
-        #expect(trail.newest(AuditQuery(), most: 1_000_000).count == 5_001)
+        #expect(trail.newest(AuditQuery(), limit: 1_000_000).count == 5_001)
     }
 
     @Test func `counts refusals to one address once they are many within a second`() {
@@ -50,26 +52,26 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
             for _ in 0..<count {
                 var record = record("/kv/a", .rateLimited)
                 (record.address, record.time) = (address, WallTime(milliseconds: milliseconds))
-                trail.note(record)
+                trail.record(record)
             }
         }
         refuse(500, at: 1_100)
         refuse(5, at: 1_900, "b")
-        #expect(trail.placed == 25)
-        trail.endFloods(at: WallTime(milliseconds: 1_999))
-        #expect(trail.placed == 25)
-        trail.endFloods(at: WallTime(milliseconds: 2_000))
-        let last = trail.newest(AuditQuery(), most: 1)[0]
-        #expect(trail.placed == 26 && last.more == 479 && last.address == "a")
+        #expect(trail.lastPosition == 25)
+        trail.flushBursts(at: WallTime(milliseconds: 1_999))
+        #expect(trail.lastPosition == 25)
+        trail.flushBursts(at: WallTime(milliseconds: 2_000))
+        let last = trail.newest(AuditQuery(), limit: 1)[0]
+        #expect(trail.lastPosition == 26 && last.suppressedCount == 479 && last.address == "a")
         refuse(21, at: 2_500)
         refuse(1, at: 3_000)
-        #expect(trail.placed == 26 + 20 + 1 + 1)
+        #expect(trail.lastPosition == 26 + 20 + 1 + 1)
     }
 
     @Test func `keeps so many bytes`() {
         let long = "/kv/" + String(repeating: "k", count: 4_096)
-        for _ in 0..<1_000 { trail.note(record(long)) }
-        let kept = trail.newest(AuditQuery(), most: .max)
+        for _ in 0..<1_000 { trail.record(record(long)) }
+        let kept = trail.newest(AuditQuery(), limit: .max)
         #expect(kept.reduce(0) { $0 + $1.request.byteCount } <= 1 << 20 && kept.count > 200)
         #expect(kept.last?.id.number == 1_000)
     }
@@ -80,32 +82,32 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         ]
             as [(String, ProblemCode?)]
         {
-            trail.note(record("/kv/a", by: user, problem))
+            trail.record(record("/kv/a", by: user, problem))
         }
-        #expect(numbers() == [1, 2, 3, 4] && numbers(after: 1, most: 2) == [2, 3])
-        #expect(trail.records(AuditQuery(), after: 1, most: 2).isCut)
-        #expect(!trail.records(AuditQuery(), after: 1, most: 3).isCut)
+        #expect(numbers() == [1, 2, 3, 4] && numbers(after: 1, limit: 2) == [2, 3])
+        #expect(trail.records(AuditQuery(), after: 1, limit: 2).isCut)
+        #expect(!trail.records(AuditQuery(), after: 1, limit: 3).isCut)
         #expect(numbers(AuditQuery(user: "zoe")) == [1, 4])
-        #expect(trail.newest(AuditQuery(), most: 3).map(\.id.number) == [2, 3, 4])
-        #expect(trail.newest(AuditQuery(user: "max"), most: 1).map(\.id.number) == [3])
+        #expect(trail.newest(AuditQuery(), limit: 3).map(\.id.number) == [2, 3, 4])
+        #expect(trail.newest(AuditQuery(user: "max"), limit: 1).map(\.id.number) == [3])
     }
 
     @Test func `is followed without a gap`() {
-        for _ in 0..<100 { trail.note(record("/kv/a")) }
+        for _ in 0..<100 { trail.record(record("/kv/a")) }
         let source = LogSource(trail, AuditQuery(), after: (0, true), .lines, api)
-        #expect(source.next(most: .max).count == 64)
-        let rest = source.next(most: .max)
-        #expect(rest.count == 36 && !rest.isBehind && source.next(most: .max).lines.isEmpty)
+        #expect(source.next(limit: .max).count == 64)
+        let rest = source.next(limit: .max)
+        #expect(rest.count == 36 && !rest.hasMore && source.next(limit: .max).lines.isEmpty)
     }
 }
 
 @Suite struct `Audit file` {
-    private let folder: Folder
+    private let directory: TemporaryDirectory
     private let path: String
 
     init() throws {
-        folder = try Folder()
-        path = folder.path + "/audit"
+        directory = try TemporaryDirectory()
+        path = directory.path + "/audit"
     }
 
     private func lines(_ path: String) throws -> [JSONValue] {
@@ -127,7 +129,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
     }
 
     @Test func `begins anew at its size, and keeps some of the older ones`() throws {
-        let file = try AuditFile(AuditLog(path: path, bytes: 1_000, older: 2), api) { _ in }
+        let file = try AuditFile(AuditLog(path: path, maxBytes: 1_000, maxRotatedFiles: 2), api) { _ in }
         for number in 0..<40 {
             file.post([record("/kv/k\(number)")])
             // Post each record separately, because a batch is never split across files. The path is briefly
@@ -135,16 +137,16 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
             while (try? lines(path))?.last?["name"]?.string != "k\(number)" { usleep(100) }
         }
         file.stop()
-        #expect(try Files.list(folder.path) == ["audit", "audit.1", "audit.2"])
+        #expect(try Files.list(directory.path) == ["audit", "audit.1", "audit.2"])
         let kept = try [path + ".2", path + ".1", path].flatMap(lines).compactMap { $0["name"]?.string }
         #expect(kept == (40 - kept.count..<40).map { "k\($0)" } && kept.count > 6)
         for name in ["audit", "audit.1"] {
-            #expect(try Files.open("\(folder.path)/\(name)", .read).size() <= 1_000)
+            #expect(try Files.open("\(directory.path)/\(name)", .read).size() <= 1_000)
         }
     }
 
     @Test func `counts its size anew after it was truncated or renamed`() throws {
-        let file = try AuditFile(AuditLog(path: path, bytes: 1_000), api) { _ in }
+        let file = try AuditFile(AuditLog(path: path, maxBytes: 1_000), api) { _ in }
         for number in 0..<40 {
             file.post([record("/kv/k\(number)")])
             while (try? Files.open(path, .read).size()) ?? 0 == 0 { usleep(100) }
@@ -152,37 +154,37 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
             #expect(number % 20 == 19 ? rename(path, path + ".old") == 0 : truncate(path, 0) == 0)
         }
         file.stop()
-        #expect(try Files.list(folder.path) == ["audit.old"] && file.lost == 0)
+        #expect(try Files.list(directory.path) == ["audit.old"] && file.lost == 0)
     }
 
     @Test func `stays with the renamed file while the new one cannot be opened`() throws {
         let file = try AuditFile(AuditLog(path: path), api) { _ in }
         try Files.rename(path, to: path + ".old")
-        try Files.makeFolder(path)
+        try Files.createDirectory(path)
         file.post([record("/kv/a")])
         file.stop()
         #expect(try lines(path + ".old").map { $0["name"]?.string } == ["a"] && file.lost == 0)
     }
 
     @Test func `says how much is missing when it could not be written`() throws {
-        let place = folder.path + "/away"
-        try Files.makeFolder(place)
+        let index = directory.path + "/away"
+        try Files.createDirectory(index)
         let box = Reported()
-        let file = try AuditFile(AuditLog(path: place + "/audit"), api) { box.add("\($0)") }
-        unlink(place + "/audit")
-        rmdir(place)
+        let file = try AuditFile(AuditLog(path: index + "/audit"), api) { box.add("\($0)") }
+        unlink(index + "/audit")
+        rmdir(index)
         file.post([record("/kv/a"), record("/kv/b")])
         while file.lost < 2 { usleep(100) }
-        try Files.makeFolder(place)
+        try Files.createDirectory(index)
         file.post([record("/kv/c")])
         file.stop()
-        let told = try lines(place + "/audit")
+        let told = try lines(index + "/audit")
         #expect(told.count == 2 && told[0]["lost"]?.integer == 2 && told[1]["name"]?.string == "c")
         #expect(box.texts.count == 2 && box.texts[0].contains("No such file"))
     }
 
     @Test func `is no folder, and no pipe`() throws {
-        #expect(throws: StartError.self) { try AuditFile(AuditLog(path: folder.path), api) { _ in } }
+        #expect(throws: StartError.self) { try AuditFile(AuditLog(path: directory.path), api) { _ in } }
         #expect(mkfifo(path, 0o600) == 0)
         #expect(throws: StartError.self) { try AuditFile(AuditLog(path: path), api) { _ in } }
     }

@@ -4,12 +4,12 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct AuthReadinessTests {
-    private let timeout = Instant.Span.seconds(5)
+    private let timeout = Instant.TimeAmount.seconds(5)
     private let restarted = AuthReadiness(publicIndex: LogIndex(7), graceEnd: .zero + .seconds(2))
 
     private func situation(
         applied: UInt64 = 7, hasLeader: Bool = false, hasLostData: Bool = false, second: Int = 10
-    ) -> AuthReadiness.Situation {
+    ) -> AuthReadiness.NodeState {
         .init(
             appliedIndex: LogIndex(applied), hasLeader: hasLeader, hasLostData: hasLostData,
             now: .zero + .seconds(second))

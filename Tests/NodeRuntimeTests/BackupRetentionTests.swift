@@ -22,7 +22,7 @@ private func changes(_ first: UInt64, _ last: UInt64, at time: Int) -> BackupFil
 }
 
 /// A destination in memory with a capacity in bytes.
-private final class MemoryPlace: BackupPlace {
+private final class MemoryDestination: BackupDestination {
     var sizes: [String: Int] = [:]
     var capacity = Int.max
     var locked: Set<String> = []
@@ -34,7 +34,7 @@ private final class MemoryPlace: BackupPlace {
 
     func write(_ name: String, from next: () throws -> [UInt8]?) throws {
         var size = 0
-        while let piece = try next() { size += piece.count }
+        while let chunk = try next() { size += chunk.count }
         guard size <= freeBytes ?? 0 else { throw BackupError("full") }
         sizes[name] = size
     }
@@ -47,28 +47,32 @@ private final class MemoryPlace: BackupPlace {
 
 @Suite struct BackupRetentionTests {
     private let retention = BackupRetention(count: 3, interval: .seconds(600))
-    private let folder: Folder
+    private let directory: TemporaryDirectory
 
-    init() throws { folder = try Folder() }
+    init() throws { directory = try TemporaryDirectory() }
 
     /// Writes a backup of 100 entries at minute 100; returns why retention failed.
     @discardableResult
-    private func copy(to place: any BackupPlace, keep: Int = 1, isDamaged: Bool = false) throws -> String? {
-        let store = CheckpointStore(disk: PosixDisk(), directory: folder.path)
+    private func copy(to destination: any BackupDestination, keep: Int = 1, isDamaged: Bool = false) throws
+        -> String?
+    {
+        let store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
         let position = LogPosition(index: LogIndex(100), term: Term(1))
         var source = Store.CheckpointWriter(keyspace(100, valueBytes: 1_000), cluster: ClusterID(7))
         var bytes: [UInt8] = []
-        while let piece = source.next() { bytes += piece }
+        while let chunk = source.next() { bytes += chunk }
         if isDamaged { bytes[bytes.count - 50] ^= 1 }
         var file = try store.write(position, from: .own)
         try file.append(bytes)
         _ = try file.finish()
         let job = BackupJob(
             position: position,
-            plan: try KeptBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
+            plan: try ScheduledBackups(to: "x", every: .seconds(600), count: keep) { _ in nil },
             owner: owner, time: minute(100), changesSince: minute(99))
         let copy = BackupCopy(source: try store.read(position), job: job, reports: try Reports().mailbox)
-        guard case .finished(_, let failure, _) = try copy.copy(to: place) else { return "not finished" }
+        guard case .finished(_, let failure, _) = try copy.copy(to: destination) else {
+            return "not finished"
+        }
         return failure
     }
 
@@ -92,11 +96,11 @@ private final class MemoryPlace: BackupPlace {
     }
 
     @Test func `a data directory keeps its number until its data are replaced`() throws {
-        let number = BackupOwner.writer(of: folder.path, salt: 1)
-        #expect(BackupOwner.writer(of: folder.path, salt: 1) == number)
-        #expect(BackupOwner.writer(of: folder.path, salt: 2) != number)
-        try Files.remove("\(folder.path)/backup-id")
-        #expect(BackupOwner.writer(of: folder.path, salt: 1) != number)
+        let number = BackupOwner.writer(of: directory.path, salt: 1)
+        #expect(BackupOwner.writer(of: directory.path, salt: 1) == number)
+        #expect(BackupOwner.writer(of: directory.path, salt: 2) != number)
+        try Files.remove("\(directory.path)/backup-id")
+        #expect(BackupOwner.writer(of: directory.path, salt: 1) != number)
     }
 
     @Test func `the newest backups stay, with the changes after the oldest of them`() {
@@ -118,7 +122,7 @@ private final class MemoryPlace: BackupPlace {
     }
 
     @Test func `only this node's files of this history are deleted`() throws {
-        let place = try BackupFolder("\(folder.path)/kept")
+        let destination = try BackupDirectory("\(directory.path)/kept")
         let untagged = BackupFileName(time: minute(0), tag: nil, .full(index: 1, term: 1), node: "n1")
         let recent = BackupFileName(time: minute(90), tag: nil, .full(index: 2, term: 1), node: "n1")
         let others = [
@@ -133,52 +137,53 @@ private final class MemoryPlace: BackupPlace {
             changes(3, 4, at: 2),
         ].flatMap { [$0.text, $0.text + ".part"] }
         for name in staying + own + [untagged.text + ".part"] {
-            _ = try Files.open("\(folder.path)/kept/\(name)", .create)
+            _ = try Files.open("\(directory.path)/kept/\(name)", .create)
         }
-        #expect(try copy(to: place) == nil)
-        #expect(try Set(place.list()) == Set(staying + [full(100, at: 100).text]))
+        #expect(try copy(to: destination) == nil)
+        #expect(try Set(destination.list()) == Set(staying + [full(100, at: 100).text]))
     }
 
     @Test func `a damaged snapshot leaves nothing and replaces nothing`() throws {
-        let place = try BackupFolder("\(folder.path)/kept")
-        _ = try Files.open("\(folder.path)/kept/\(full(1, at: 0).text)", .create)
-        #expect(throws: CheckpointError.self) { try copy(to: place, isDamaged: true) }
-        #expect(try place.list() == [full(1, at: 0).text])
+        let destination = try BackupDirectory("\(directory.path)/kept")
+        _ = try Files.open("\(directory.path)/kept/\(full(1, at: 0).text)", .create)
+        #expect(throws: CheckpointError.self) { try copy(to: destination, isDamaged: true) }
+        #expect(try destination.list() == [full(1, at: 0).text])
     }
 
     @Test func `a locked file fails the retention, not the backup`() throws {
-        let place = MemoryPlace()
-        place.sizes = [full(1, at: 0).text: 1, full(2, at: 1).text: 1]
-        place.locked = [full(1, at: 0).text]
-        #expect(try copy(to: place) == "locked")
-        #expect(Set(place.list()) == [full(1, at: 0).text, full(100, at: 100).text])
+        let destination = MemoryDestination()
+        destination.sizes = [full(1, at: 0).text: 1, full(2, at: 1).text: 1]
+        destination.locked = [full(1, at: 0).text]
+        #expect(try copy(to: destination) == "locked")
+        #expect(Set(destination.list()) == [full(1, at: 0).text, full(100, at: 100).text])
     }
 
     @Test(arguments: [(85, false), (70, true)])
     func `a full destination gives up only what is outside the time span`(newest: Int, fits: Bool) {
-        let place = MemoryPlace()
-        place.sizes = [full(1, at: 0).text: 500_000, full(2, at: newest).text: 500_000]
-        place.capacity = 1_000_000
-        _ = try? copy(to: place, keep: 3)
+        let destination = MemoryDestination()
+        destination.sizes = [full(1, at: 0).text: 500_000, full(2, at: newest).text: 500_000]
+        destination.capacity = 1_000_000
+        _ = try? copy(to: destination, keep: 3)
         let other = fits ? full(100, at: 100) : full(1, at: 0)
-        #expect(Set(place.list()) == [full(2, at: newest).text, other.text])
+        #expect(Set(destination.list()) == [full(2, at: newest).text, other.text])
     }
 
     @Test func `changes leave space for the next full backup`() throws {
-        let place = MemoryPlace()
-        place.capacity = 2_000
-        let file = ChangesFile(
+        let destination = MemoryDestination()
+        destination.capacity = 2_000
+        let file = IncrementalFile(
             header: .init(cluster: ClusterID(7), until: minute(0), origin: nil),
             entries: [entry(5, bytes: 1_000)])
         func write(reserve: Int) throws {
-            try ChangesCopy(
+            try IncrementalCopy(
                 changes: file, name: changes(5, 5, at: 0),
-                plan: try KeptBackups(to: "x", every: .seconds(1), count: 1) { _ in nil }, reserve: reserve,
+                plan: try ScheduledBackups(to: "x", every: .seconds(1), count: 1) { _ in nil },
+                reserve: reserve,
                 reports: try Reports().mailbox
-            ).write(to: place)
+            ).write(to: destination)
         }
         #expect(throws: BackupError.self) { try write(reserve: 1_000) }
         try write(reserve: 900)
-        #expect(place.list() == [changes(5, 5, at: 0).text])
+        #expect(destination.list() == [changes(5, 5, at: 0).text])
     }
 }

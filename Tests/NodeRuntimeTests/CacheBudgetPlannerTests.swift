@@ -50,25 +50,29 @@ import Testing
     }
 
     @Test func `a state that has shrunk may grow again, though no memory went back to the kernel`() {
-        var watch = RoomWatch(budget: MemoryBudget(limit: 256 << 20))
+        var watch = ResourceMonitor(budget: MemoryBudget(limit: 256 << 20))
         (watch.used, watch.peakState) = (watch.budget.full, 180 << 20)
-        #expect(watch.ownRoom(state: 180 << 20) == 0 && watch.ownRoom(state: 90 << 20) > 1 << 20)
+        #expect(
+            watch.localAllowance(state: 180 << 20) == 0 && watch.localAllowance(state: 90 << 20) > 1 << 20)
         watch.used = watch.budget.critical
-        #expect(watch.ownRoom(state: 90 << 20) == 0)
+        #expect(watch.localAllowance(state: 90 << 20) == 0)
     }
 
     @Test func `a node with much memory admits no burst that a smaller member can't hold`() {
-        let watch = RoomWatch(budget: MemoryBudget(limit: 8 << 30))
-        #expect((1 << 20..<28 << 20).contains(watch.sharedRoom(state: 100 << 20, smallestLimit: 128 << 20)))
-        #expect(watch.sharedRoom(state: 100 << 20, smallestLimit: 0) == .max)
+        let watch = ResourceMonitor(budget: MemoryBudget(limit: 8 << 30))
+        #expect(
+            (1 << 20..<28 << 20).contains(watch.clusterAllowance(state: 100 << 20, smallestLimit: 128 << 20)))
+        #expect(watch.clusterAllowance(state: 100 << 20, smallestLimit: 0) == .max)
     }
 
     @Test func `the reserve is that of the member with the least`() {
-        var watch = RoomWatch(budget: MemoryBudget(limit: 1 << 30))
+        var watch = ResourceMonitor(budget: MemoryBudget(limit: 1 << 30))
         #expect(watch.memoryReserve > 200 << 20)
-        watch.hear(Array("short=memory,n2,\(100 << 20),\(128 << 20)".utf8), from: NodeID(2), at: .zero)
+        watch.recordReport(
+            Array("short=memory,n2,\(100 << 20),\(128 << 20)".utf8), from: NodeID(2), at: .zero)
         #expect((1 << 20..<8 << 20).contains(watch.memoryReserve))
-        watch.hear(Array("short=memory,n3,\(120 << 20),\(128 << 20)".utf8), from: NodeID(3), at: .zero)
+        watch.recordReport(
+            Array("short=memory,n3,\(120 << 20),\(128 << 20)".utf8), from: NodeID(3), at: .zero)
         #expect(watch.memoryReserve == 0)
     }
 }

@@ -54,11 +54,11 @@ import WAL
     /// Feeds a snapshot's chunks to the runner, and returns its state or the reason for its rejection.
     private func receive(
         _ parts: [[UInt8]], as reference: SnapshotReference, by runner: CheckpointRunner
-    ) throws -> Result<Keyspace, SnapshotRefused> {
+    ) throws -> Result<Keyspace, SnapshotRejected> {
         runner.post(.beginReceiving(reference))
         var offset: UInt64 = 0
-        for (place, bytes) in parts.enumerated() {
-            runner.post(.receive(reference, offset: offset, bytes: bytes, isLast: place == parts.count - 1))
+        for (index, bytes) in parts.enumerated() {
+            runner.post(.receive(reference, offset: offset, bytes: bytes, isLast: index == parts.count - 1))
             offset += UInt64(bytes.count)
         }
         return try outcome(of: reference, by: runner)
@@ -66,18 +66,18 @@ import WAL
 
     private func outcome(
         of reference: SnapshotReference, by runner: CheckpointRunner
-    ) throws -> Result<Keyspace, SnapshotRefused> {
+    ) throws -> Result<Keyspace, SnapshotRejected> {
         try runner.reports.next { report in
             switch report {
             case .checkpoint(.snapshotLoaded(let keyspace, reference)): .success(keyspace)
             case .checkpoint(.snapshotFailed(reference, let reason)):
-                .failure(SnapshotRefused(reason: reason))
+                .failure(SnapshotRejected(reason: reason))
             default: nil
             }
         }
     }
 
-    private struct SnapshotRefused: Error {
+    private struct SnapshotRejected: Error {
         var reason: String
     }
 
@@ -85,8 +85,8 @@ import WAL
         stride(from: 0, to: bytes.count, by: step).map { Array(bytes[$0..<min($0 + step, bytes.count)]) }
     }
 
-    private func reason(_ result: Result<Keyspace, SnapshotRefused>) -> String {
-        if case .failure(let refused) = result { refused.reason } else { "it was installed" }
+    private func reason(_ result: Result<Keyspace, SnapshotRejected>) -> String {
+        if case .failure(let rejected) = result { rejected.reason } else { "it was installed" }
     }
 
     @Test func `a frozen state is written, served in parts, and received as the same state`() throws {
@@ -115,8 +115,8 @@ import WAL
         let end = UInt64(written.bytes)
         #expect(try part(10, end - 1, 100, of: runner)?.bytes.count == 1)
         for offset in [end, end + 1, 1 << 63, .max] as [UInt64] {
-            let answer = try part(10, offset, 100, of: runner)
-            #expect(answer?.bytes == [] && answer?.total == end)
+            let response = try part(10, offset, 100, of: runner)
+            #expect(response?.bytes == [] && response?.total == end)
         }
         #expect(try part(11, 0, 100, of: runner) == nil)
         #expect(try part(.max, 0, 100, of: runner) == nil)
@@ -132,12 +132,12 @@ import WAL
     }
 
     /// Changes a byte in the middle of a checkpoint's file.
-    private func spoil(_ index: UInt64, of runner: CheckpointRunner) throws {
-        let name = try Files.list(runner.folder.path).sorted().first { name in
+    private func corrupt(_ index: UInt64, of runner: CheckpointRunner) throws {
+        let name = try Files.list(runner.directory.path).sorted().first { name in
             UInt64(name.prefix(16), radix: 16) == index
         }
         let disk = PosixDisk()
-        let file = try disk.open(runner.folder.path + "/" + #require(name))
+        let file = try disk.open(runner.directory.path + "/" + #require(name))
         defer { disk.close(file) }
         var byte: [UInt8] = [0]
         let middle = try disk.size(of: file) / 2
@@ -158,7 +158,7 @@ import WAL
         _ = try write(keyspace(10), with: runner)
         _ = try write(keyspace(20), with: runner)
         let sound = try fetch(20, from: runner, step: 1 << 20)
-        try spoil(20, of: runner)
+        try corrupt(20, of: runner)
         #expect(try damage(20, of: runner).index == LogIndex(20))
         #expect(try part(20, 0, 10, of: runner) == nil)
         #expect(try fetch(10, from: runner, step: 100).count > 0, "the other one is sound")
@@ -170,7 +170,7 @@ import WAL
         let runner = try CheckpointRunner()
         _ = try write(keyspace(10), with: runner)
         _ = try write(keyspace(20), with: runner)
-        try spoil(20, of: runner)
+        try corrupt(20, of: runner)
         #expect(try damage(20, of: runner).index == LogIndex(20))
         #expect(try write(keyspace(30), with: runner).cutBelow == LogIndex(11))
         #expect(try runner.store.list().map(\.position.index) == [LogIndex(30), LogIndex(10)])
@@ -182,11 +182,11 @@ import WAL
         let written = try write(keyspace(300), with: leader)
         let bytes = try fetch(300, from: leader, step: 1 << 20)
         let follower = try CheckpointRunner()
-        for place in stride(from: 0, to: bytes.count, by: max(1, bytes.count / 40)) + [bytes.count - 1] {
+        for index in stride(from: 0, to: bytes.count, by: max(1, bytes.count / 40)) + [bytes.count - 1] {
             var damaged = bytes
-            damaged[place] ^= 0x10
+            damaged[index] ^= 0x10
             let result = try receive(split(damaged, every: 5_000), as: written.reference, by: follower)
-            #expect(reason(result) != "it was installed", "byte \(place)")
+            #expect(reason(result) != "it was installed", "byte \(index)")
         }
         for count in [0, 1, bytes.count / 2, bytes.count - 1] {
             let result = try receive([Array(bytes[..<count])], as: written.reference, by: follower)
@@ -195,7 +195,7 @@ import WAL
         let longer = try receive([bytes + [0]], as: written.reference, by: follower)
         #expect(reason(longer) != "it was installed")
         #expect(try follower.store.list().isEmpty)
-        #expect(try Files.list(follower.folder.path).isEmpty)
+        #expect(try Files.list(follower.directory.path).isEmpty)
         // The failures do not prevent a valid snapshot from being installed.
         #expect(
             try receive([bytes], as: written.reference, by: follower).get().digest == keyspace(300).digest)
@@ -250,15 +250,15 @@ import WAL
 
     @Test func `a checkpoint that can't be written is reported, and a later one is`() throws {
         let runner = try CheckpointRunner()
-        let blocked = "\(runner.folder.path)/own.tmp"
-        try Files.makeFolder(blocked)
+        let blocked = "\(runner.directory.path)/own.tmp"
+        try Files.createDirectory(blocked)
         runner.post(.write(keyspace(10), reference(10)))
         let why = try runner.reports.next {
             if case .checkpoint(.failed(let reason)) = $0 { reason } else { nil }
         }
         #expect(why.contains("own.tmp"))
         // `unlink` cannot remove the directory that blocks the file.
-        try PosixDisk().rename(blocked, to: "\(runner.folder.path)/away")
+        try PosixDisk().rename(blocked, to: "\(runner.directory.path)/away")
         #expect(try write(keyspace(10), with: runner).bytes > 0)
     }
 }

@@ -12,7 +12,7 @@ import Testing
     private func cipher(_ node: UInt64, _ keys: [[UInt8]], cluster: UInt64 = 7, counter: UInt32 = 0)
         -> DatagramCipher
     {
-        var cipher = DatagramCipher(cluster: cluster, own: NodeID(node), counter: counter)
+        var cipher = DatagramCipher(cluster: cluster, localID: NodeID(node), counter: counter)
         cipher.keys = keys
         return cipher
     }
@@ -23,9 +23,9 @@ import Testing
     }
 
     private func open(_ bytes: [UInt8], by cipher: consuming DatagramCipher) -> Result<
-        Datagram, DatagramRefusal
+        Datagram, DatagramRejection
     > {
-        do throws(DatagramRefusal) {
+        do throws(DatagramRejection) {
             return .success(try cipher.open(bytes[...], from: [NodeID(1), NodeID(3)]))
         } catch {
             return .failure(error)
@@ -89,7 +89,8 @@ import Testing
 
     @Test func theLongestDatagramFitsEveryIPv6Path() {
         var sender = cipher(16_383, [first])
-        let bytes = sender.seal([UInt8](repeating: 0, count: Datagram.longest), for: .links, to: NodeID(2))
+        let bytes = sender.seal(
+            [UInt8](repeating: 0, count: Datagram.maxContentBytes), for: .links, to: NodeID(2))
         #expect(bytes?.count == 1_280 - 48)
     }
 
@@ -100,7 +101,7 @@ import Testing
         var aead = AEAD()
         let sealed = aead.seal(zeros(16), key: zeros(32), nonce: zeros(12), associated: [])
         #expect(hex(sealed) == "cea7403d4d606b6e074ec5d3baf39d18d0d1c8a799996bf0265b98b5d48ab919")
-        let code = Secret.hmac(Array("what do ya want for nothing?".utf8), key: Array("Jefe".utf8))
+        let code = Crypto.hmac(Array("what do ya want for nothing?".utf8), key: Array("Jefe".utf8))
         #expect(hex(code) == "5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843")
     }
 }

@@ -8,16 +8,16 @@ import WAL
 @testable import NodeRuntime
 
 @Suite(.timeLimit(.minutes(1))) struct DiskLoopTests {
-    private let folder: Folder
+    private let directory: TemporaryDirectory
 
-    init() throws { folder = try Folder() }
+    init() throws { directory = try TemporaryDirectory() }
 
     private func reopened() throws -> WriteAheadLog<PosixDisk> {
-        try WriteAheadLog(disk: PosixDisk(), directory: folder.path, identity: identity, limits: smallLog)
+        try WriteAheadLog(disk: PosixDisk(), directory: directory.path, identity: identity, limits: smallLog)
     }
 
     @Test func `what is persisted is reported in order, with the messages that it carried`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         for sequence in 1...100 as ClosedRange<UInt64> {
             let entries = (0..<3).map { entry(3 * sequence - 2 + $0) }
             let state =
@@ -25,7 +25,7 @@ import WAL
                 ? HardState(term: Term(1), vote: NodeID(1), commit: LogIndex(sequence)) : nil
             let persist = Persist(
                 sequence: sequence, hardState: state, entries: entries,
-                thenSend: [sign(2 * sequence), sign(2 * sequence + 1)])
+                thenSend: [markerMessage(2 * sequence), markerMessage(2 * sequence + 1)])
             runner.post(.persist(persist))
         }
         var rounds: [UInt64] = []
@@ -53,14 +53,16 @@ import WAL
     }
 
     @Test func `what comes during a sync is one group`() throws {
-        let disk = TrialDisk()
-        let runner = try DiskRunner(try newLog(in: folder, on: disk))
+        let disk = FaultyDisk()
+        let runner = try DiskRunner(try newLog(in: directory, on: disk))
         disk.set { $0.stalls = true }
-        runner.post(.persist(Persist(sequence: 1, entries: [entry(1)], thenSend: [sign(1)])))
+        runner.post(.persist(Persist(sequence: 1, entries: [entry(1)], thenSend: [markerMessage(1)])))
         disk.waitForStall()
         for sequence in 2...50 as ClosedRange<UInt64> {
             runner.post(
-                .persist(Persist(sequence: sequence, entries: [entry(sequence)], thenSend: [sign(sequence)])))
+                .persist(
+                    Persist(
+                        sequence: sequence, entries: [entry(sequence)], thenSend: [markerMessage(sequence)])))
         }
         #expect(throws: Reports.Missing.self) {
             try runner.reports.next(within: .milliseconds(30)) {
@@ -80,7 +82,7 @@ import WAL
     }
 
     @Test func `entries are read back, as many as were asked for and as fit`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         // More than the 16 KiB of one segment.
         for sequence in 1...40 as ClosedRange<UInt64> {
             let first = 10 * sequence - 9
@@ -94,8 +96,8 @@ import WAL
                 maxBytes: maxBytes)
             runner.post(.read(replicate))
             return try runner.reports.next { report in
-                guard case .log(.read(let asked, let entries), _) = report else { return nil }
-                #expect(asked == replicate)
+                guard case .log(.read(let request, let entries), _) = report else { return nil }
+                #expect(request == replicate)
                 return entries
             }
         }
@@ -104,32 +106,32 @@ import WAL
         #expect(try read(150..<160, maxBytes: 350) == (150..<153).map { entry($0) })
         #expect(try read(150..<160, maxBytes: 1) == [entry(150)])
         #expect(try read(395..<402) == [])
-        runner.post(.show(token: 5, LogIndex(400)..<LogIndex(401)))
+        runner.post(.inspect(token: 5, LogIndex(400)..<LogIndex(401)))
         let shown = try runner.reports.next { report -> [Entry]? in
-            if case .log(.shown(5, let entries), _) = report { entries } else { nil }
+            if case .log(.inspected(5, let entries), _) = report { entries } else { nil }
         }
         #expect(shown == [entry(400)])
     }
 
     @Test func `a read sees what was to be written with it, and replaced entries are gone`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         runner.post(.persist(Persist(sequence: 1, entries: (1...5).map { entry($0) })))
         runner.post(.persist(Persist(sequence: 2, entries: (4...6).map { entry($0, term: 2) })))
-        runner.post(.show(token: 1, LogIndex(1)..<LogIndex(7)))
+        runner.post(.inspect(token: 1, LogIndex(1)..<LogIndex(7)))
         let shown = try runner.reports.next { report -> [Entry]? in
-            if case .log(.shown(1, let entries), _) = report { entries } else { nil }
+            if case .log(.inspected(1, let entries), _) = report { entries } else { nil }
         }
         #expect(shown == (1...3).map { entry($0) } + (4...6).map { entry($0, term: 2) })
     }
 
     @Test func `a cut keeps what is above it`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         let state = HardState(term: Term(1), vote: nil, commit: LogIndex(600))
         try runner.persist(1, (1...600).map { entry($0) }, hardState: state)
         func cut(_ below: UInt64) throws -> LogIndex {
-            runner.post(.cut(below: LogIndex(below), reference(300)))
+            runner.post(.compact(below: LogIndex(below), reference(300)))
             return try runner.reports.next { report in
-                guard case .log(.cut(let told, let first), _) = report else { return nil }
+                guard case .log(.compact(let told, let first), _) = report else { return nil }
                 #expect(told == reference(300))
                 return first
             }
@@ -138,13 +140,13 @@ import WAL
         let first = try cut(301)
         #expect(first > LogIndex(1) && first <= LogIndex(301))
         #expect(try cut(301) == first)
-        runner.post(.show(token: 1, LogIndex(1)..<LogIndex(10)))
-        runner.post(.show(token: 2, first..<LogIndex(601)))
+        runner.post(.inspect(token: 1, LogIndex(1)..<LogIndex(10)))
+        runner.post(.inspect(token: 2, first..<LogIndex(601)))
         let gone = try runner.reports.next {
-            if case .log(.shown(1, let entries), _) = $0 { entries } else { nil }
+            if case .log(.inspected(1, let entries), _) = $0 { entries } else { nil }
         }
         let kept = try runner.reports.next {
-            if case .log(.shown(2, let entries), _) = $0 { entries } else { nil }
+            if case .log(.inspected(2, let entries), _) = $0 { entries } else { nil }
         }
         #expect(gone.isEmpty)
         #expect(kept == (first.rawValue...600).map { entry($0) })
@@ -154,7 +156,7 @@ import WAL
     }
 
     @Test func `the log begins anew after a snapshot`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         try runner.persist(1, (1...10).map { entry($0) })
         let state = HardState(term: Term(3), vote: nil, commit: LogIndex(50))
         let position = LogPosition(index: LogIndex(50), term: Term(3))
@@ -162,11 +164,11 @@ import WAL
             .persist(
                 Persist(
                     sequence: 2, hardState: state, resetTo: position, entries: [entry(51, term: 3)],
-                    thenSend: [sign(9)])))
+                    thenSend: [markerMessage(9)])))
         let messages = try runner.reports.next {
             if case .log(.persisted(2, let sent), _) = $0 { sent } else { nil }
         }
-        #expect(messages == [sign(9)])
+        #expect(messages == [markerMessage(9)])
         runner.stop()
         let log = try reopened()
         #expect(log.terms.firstIndex == LogIndex(51) && log.terms.lastIndex == LogIndex(51))
@@ -174,15 +176,15 @@ import WAL
     }
 
     @Test func `a full disk is waited out, and nothing is acknowledged meanwhile`() throws {
-        let disk = TrialDisk()
-        let runner = try DiskRunner(try newLog(in: folder, on: disk))
+        let disk = FaultyDisk()
+        let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
         disk.set { $0.writes = DiskError.noSpaceLeft }
-        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [sign(2)])))
+        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [markerMessage(2)])))
         #expect(
             try runner.reports.next { if case .log(.storage(let isShort), _) = $0 { isShort } else { nil } })
-        runner.post(.persist(Persist(sequence: 3, entries: [entry(3)], thenSend: [sign(3)])))
-        runner.post(.show(token: 1, LogIndex(1)..<LogIndex(4)))
+        runner.post(.persist(Persist(sequence: 3, entries: [entry(3)], thenSend: [markerMessage(3)])))
+        runner.post(.inspect(token: 1, LogIndex(1)..<LogIndex(4)))
         #expect(throws: Reports.Missing.self) {
             try runner.reports.next(within: .milliseconds(300)) {
                 if case .log(.persisted, _) = $0 { true } else { nil }
@@ -201,7 +203,7 @@ import WAL
         }
         #expect(sent == [2, 3])
         let shown = try runner.reports.next {
-            if case .log(.shown(1, let entries), _) = $0 { entries } else { nil }
+            if case .log(.inspected(1, let entries), _) = $0 { entries } else { nil }
         }
         #expect(shown == [entry(1), entry(2), entry(3)])
         // Free space is reported again once a spare segment has been allocated.
@@ -210,11 +212,11 @@ import WAL
     }
 
     @Test func `a node with a full disk can be stopped`() throws {
-        let disk = TrialDisk()
-        let runner = try DiskRunner(try newLog(in: folder, on: disk))
+        let disk = FaultyDisk()
+        let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
         disk.set { $0.writes = DiskError.noSpaceLeft }
-        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [sign(2)])))
+        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [markerMessage(2)])))
         _ = try runner.reports.next { if case .log(.storage(let isShort), _) = $0 { isShort } else { nil } }
         runner.stop()
         #expect(throws: Reports.Missing.self) {
@@ -224,8 +226,8 @@ import WAL
     }
 
     @Test func `a full disk is waited out before the log begins anew, too`() throws {
-        let disk = TrialDisk()
-        let runner = try DiskRunner(try newLog(in: folder, on: disk))
+        let disk = FaultyDisk()
+        let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
         disk.set { $0.writes = DiskError.noSpaceLeft }
         let position = LogPosition(index: LogIndex(50), term: Term(3))
@@ -238,11 +240,11 @@ import WAL
     }
 
     @Test func `after a failed sync nothing more is acknowledged`() throws {
-        let disk = TrialDisk()
-        let runner = try DiskRunner(try newLog(in: folder, on: disk))
+        let disk = FaultyDisk()
+        let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
         disk.set { $0.syncs = DiskError.inputOutput }
-        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [sign(2)])))
+        runner.post(.persist(Persist(sequence: 2, entries: [entry(2)], thenSend: [markerMessage(2)])))
         let reason = try runner.reports.next { report -> String? in
             switch report {
             case .fatal(let reason): reason
@@ -260,10 +262,11 @@ import WAL
     }
 
     @Test func `an idle disk prepares a spare segment`() throws {
-        let runner = try DiskRunner(try newLog(in: folder, on: PosixDisk()))
+        let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         try runner.persist(1, (1...150).map { entry($0) })
         let deadline = Clock.now() + .seconds(20)
-        while try !Files.list(folder.path).contains(where: { $0.hasSuffix(".spare") }), Clock.now() < deadline
+        while try !Files.list(directory.path).contains(where: { $0.hasSuffix(".spare") }),
+            Clock.now() < deadline
         {
             CurrentThread.sleep(for: .milliseconds(2))
         }
@@ -275,7 +278,7 @@ import WAL
         let reports = try Reports(capacity: 1)
         let sender = try startThread(named: "sender", owning: reports.mailbox) { mailbox in
             for number in 1...100 as ClosedRange<UInt64> {
-                mailbox.deliver(.log(.persisted(sequence: number, thenSend: []), took: .zero))
+                mailbox.deliver(.log(.persisted(sequence: number, thenSend: []), duration: .zero))
             }
         }
         var sequences: [UInt64] = []

@@ -7,10 +7,10 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct FaultControlTests {
-    private let roster: Roster
+    private let memberList: MemberList
 
     init() throws {
-        roster = try Roster(
+        memberList = try MemberList(
             NodeConfiguration(
                 name: "a", listen: ":1", dataDirectory: "data",
                 members: [("a", "http://h:1"), ("b", "http://h:2"), ("c", "http://h:3")]))
@@ -18,7 +18,7 @@ import Testing
 
     @Test func `changes are known by the batches that tell of them, which no link uses`() {
         let control = FaultControl()
-        let plan = NativeAPI(
+        let plan = HTTPAPI(
             settings: .init(nodeName: "a", advertisedURL: "http://h:1", clusterName: "c", version: "1"))
         guard
             case .fault(let healing) = plan.plan(
@@ -33,7 +33,7 @@ import Testing
             status: FaultStatus(items: [], total: FaultHits()))
         let (one, two) = (control.nextBatch(), control.nextBatch())
         #expect(one > FaultControl.firstBatch && two > one)
-        change.open = [one: NodeID(2), two: NodeID(3)]
+        change.pending = [one: NodeID(2), two: NodeID(3)]
         let number = control.add(change)
         #expect(control.change(of: one) == number && control.change(of: two) == number)
         #expect(control.change(of: two + 1) == nil)
@@ -51,8 +51,8 @@ import Testing
         let fault = Fault(id: "z", kind: .pause(NodeID(1)), expires: .milliseconds(500))
         try control.table.set(fault, at: .zero)
         #expect(control.deadline == .milliseconds(500))
-        let part = FaultControl.Held.part(id: 1, offset: 0, bytes: [1], isLast: true)
-        #expect(control.held.hold(part, bytes: 1, until: .milliseconds(20)) == true)
+        let part = FaultControl.DelayedTransfer.part(id: 1, offset: 0, bytes: [1], isLast: true)
+        #expect(control.delayed.enqueue(part, bytes: 1, until: .milliseconds(20)) == true)
         #expect(control.deadline == .milliseconds(20))
     }
 
@@ -60,14 +60,16 @@ import Testing
         let (a, b, c) = (NodeID(1), NodeID(2), NodeID(3))
         var block = LinkEffect()
         block.blocks = true
-        #expect(roster.words(.link(from: a, to: nil, LinkEffect())) == "a to *")
-        #expect(roster.words(.link(from: nil, to: b, block)) == "* to b, blocked")
-        #expect(roster.words(.partition(.groups([[a], [b]], bridge: [c]))) == "partition a / b, bridge c")
-        #expect(roster.words(.partition(.groups([[a], [b, c]], bridge: []))) == "partition a / b,c")
-        #expect(roster.words(.partition(.oneWay(from: [a], to: [b, c]))) == "a to b,c, blocked")
-        #expect(roster.words(.pause(c)) == "pause of c")
+        #expect(memberList.describe(.link(from: a, to: nil, LinkEffect())) == "a to *")
+        #expect(memberList.describe(.link(from: nil, to: b, block)) == "* to b, blocked")
+        #expect(
+            memberList.describe(.partition(.groups([[a], [b]], bridge: [c]))) == "partition a / b, bridge c")
+        #expect(memberList.describe(.partition(.groups([[a], [b, c]], bridge: []))) == "partition a / b,c")
+        #expect(memberList.describe(.partition(.oneWay(from: [a], to: [b, c]))) == "a to b,c, blocked")
+        #expect(memberList.describe(.pause(c)) == "pause of c")
         guard
-            case .groups(let groups, let bridge) = roster.view(.partition(.groups([[a], [b]], bridge: [c])))
+            case .groups(let groups, let bridge) = memberList.view(
+                .partition(.groups([[a], [b]], bridge: [c])))
         else {
             Issue.record("no groups")
             return

@@ -7,11 +7,11 @@ import Testing
     @Test func `the least that anybody reads is what all read, once all are known`() {
         var levels = MemberLevels(own: FormatLevel(3), peers: 2)
         #expect(levels.common == nil)
-        levels.note("4", of: 0)
+        levels.record("4", of: 0)
         #expect(levels.common == nil)
-        levels.note("2", of: 1)
+        levels.record("2", of: 1)
         #expect(levels.common == FormatLevel(2))
-        levels.note("7", of: 1)
+        levels.record("7", of: 1)
         #expect(levels.common == FormatLevel(3))
         // A new process may run another release.
         levels.forget(1)
@@ -19,9 +19,9 @@ import Testing
     }
 
     @Test(arguments: [nil, "", "two", "-1", "65536"])
-    func `who says nothing that makes sense reads what the first releases read`(said: String?) {
+    func `who says nothing that makes sense reads what the first releases read`(said announcement: String?) {
         var levels = MemberLevels(own: .newest, peers: 1)
-        levels.note(said, of: 0)
+        levels.record(announcement, of: 0)
         #expect(levels.common == .first)
     }
 

@@ -13,18 +13,18 @@ import Testing
         (name: "b", url: "http://h2:2"), (name: "a", url: "http://h1:1/"), (name: "c", url: "http://[::1]:3"),
     ]
 
-    private func roster(
+    private func memberList(
         _ members: [(name: String, url: String)], own: String = "a", cluster: String = "parley"
-    ) throws(StartError) -> Roster {
+    ) throws(StartError) -> MemberList {
         var configuration = NodeConfiguration(
             name: own, listen: ":1", dataDirectory: "data", members: members)
         configuration.clusterName = cluster
-        return try Roster(configuration)
+        return try MemberList(configuration)
     }
 
-    private func refusal(_ members: [(name: String, url: String)], own: String = "a") -> String {
+    private func rejection(_ members: [(name: String, url: String)], own: String = "a") -> String {
         do {
-            _ = try roster(members, own: own)
+            _ = try memberList(members, own: own)
             return "accepted"
         } catch {
             guard case .usage(let reason) = error else { return "\(error)" }
@@ -33,87 +33,88 @@ import Testing
     }
 
     @Test func `looks for a member that is not reached where it says that it is, and back again`() throws {
-        var roster = try roster(three)
+        var memberList = try memberList(three)
         let (b, now) = (NodeID(2), Instant.zero + .seconds(9))
-        #expect(roster.turn(b, at: now) == nil)
-        roster.announce("http://h2:2/", for: b)
-        #expect(roster.turn(b, at: now) == nil, "it says nothing new")
-        roster.announce("http://h9:9", for: b)
-        roster.announce("ftp://h8", for: NodeID(3))
-        #expect(roster.turn(b, at: now) == "http://h9:9" && roster.member(b)?.url == "http://h9:9")
-        #expect(roster.turn(b, at: now) == nil, "it gets some time to answer there")
-        #expect(roster.turn(b, at: now + .seconds(1)) == "http://h2:2")
-        #expect(roster.turn(NodeID(3), at: now) == nil)
+        #expect(memberList.switchURL(b, at: now) == nil)
+        memberList.announce("http://h2:2/", for: b)
+        #expect(memberList.switchURL(b, at: now) == nil, "it says nothing new")
+        memberList.announce("http://h9:9", for: b)
+        memberList.announce("ftp://h8", for: NodeID(3))
+        #expect(
+            memberList.switchURL(b, at: now) == "http://h9:9" && memberList.member(b)?.url == "http://h9:9")
+        #expect(memberList.switchURL(b, at: now) == nil, "it gets some time to answer there")
+        #expect(memberList.switchURL(b, at: now + .seconds(1)) == "http://h2:2")
+        #expect(memberList.switchURL(NodeID(3), at: now) == nil)
     }
 
     @Test func `follows the members that were agreed upon, and where they are`() throws {
-        var roster = try roster(three)
-        var agreed = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
-        #expect(roster.follow(agreed).isEmpty)
+        var memberList = try memberList(three)
+        var agreed = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
+        #expect(memberList.update(agreed).isEmpty)
         agreed.removeFirst(2)
         agreed[0].url = "http://h3:3"
         agreed.append(ClusterMember(id: NodeID(4), name: "d", url: "http://h4:4"))
-        #expect(roster.follow(agreed).map(\.url) == ["http://h3:3"])
-        #expect(roster.members.map(\.name) == ["c", "d"] && roster.member(NodeID(1)) == nil)
-        #expect(roster.member(named: "d")?.url == "http://h4:4")
+        #expect(memberList.update(agreed).map(\.url) == ["http://h3:3"])
+        #expect(memberList.members.map(\.name) == ["c", "d"] && memberList.member(NodeID(1)) == nil)
+        #expect(memberList.member(named: "d")?.url == "http://h4:4")
     }
 
     @Test func `numbers the members by name, whatever the order of the list`() throws {
-        let roster = try roster(three, own: "b")
-        #expect(roster.members.map(\.name) == ["a", "b", "c"])
-        #expect(roster.members.map(\.id) == [NodeID(1), NodeID(2), NodeID(3)])
-        #expect(roster.members.map(\.url) == ["http://h1:1", "http://h2:2", "http://[::1]:3"])
-        #expect(roster.own == NodeID(2))
-        #expect(roster.ownMember.name == "b")
-        #expect(roster.peers.map(\.name) == ["a", "c"])
-        #expect(roster.member(NodeID(3))?.name == "c")
-        #expect(roster.member(named: "c")?.id == NodeID(3))
-        #expect(roster.member(NodeID(4)) == nil && roster.member(named: "d") == nil)
+        let memberList = try memberList(three, own: "b")
+        #expect(memberList.members.map(\.name) == ["a", "b", "c"])
+        #expect(memberList.members.map(\.id) == [NodeID(1), NodeID(2), NodeID(3)])
+        #expect(memberList.members.map(\.url) == ["http://h1:1", "http://h2:2", "http://[::1]:3"])
+        #expect(memberList.localID == NodeID(2))
+        #expect(memberList.localMember.name == "b")
+        #expect(memberList.peers.map(\.name) == ["a", "c"])
+        #expect(memberList.member(NodeID(3))?.name == "c")
+        #expect(memberList.member(named: "c")?.id == NodeID(3))
+        #expect(memberList.member(NodeID(4)) == nil && memberList.member(named: "d") == nil)
     }
 
     @Test func `makes the cluster's identity of its name and its members' names alone`() throws {
-        let known = try roster(three).cluster
-        #expect(try roster(three.reversed(), own: "c").cluster == known)
+        let known = try memberList(three).cluster
+        #expect(try memberList(three.reversed(), own: "c").cluster == known)
         let moved = three.map { (name: $0.name, url: "http://other-\($0.name):9") }
-        #expect(try roster(moved).cluster == known)
-        #expect(try roster(three, cluster: "other").cluster != known)
-        #expect(try roster(Array(three.dropLast())).cluster != known)
-        #expect(try roster(three + [(name: "d", url: "http://h4:4")]).cluster != known)
+        #expect(try memberList(moved).cluster == known)
+        #expect(try memberList(three, cluster: "other").cluster != known)
+        #expect(try memberList(Array(three.dropLast())).cluster != known)
+        #expect(try memberList(three + [(name: "d", url: "http://h4:4")]).cluster != known)
     }
 
     @Test func `clients are told what a member advertises, and peers go by the list`() throws {
-        var roster = try roster(three)
-        roster.advertise("https://api.example/a", for: NodeID(2))
-        roster.advertise("http://[::1]:3", for: NodeID(3))
+        var memberList = try memberList(three)
+        memberList.advertise("https://api.example/a", for: NodeID(2))
+        memberList.advertise("http://[::1]:3", for: NodeID(3))
         #expect(
-            roster.members.map(\.clientURL) == ["http://h1:1", "https://api.example/a", "http://[::1]:3"])
-        #expect(roster.members.map(\.url) == ["http://h1:1", "http://h2:2", "http://[::1]:3"])
-        #expect(roster.members[2].advertised == nil, "it is what the list says")
-        roster.advertise(nil, for: NodeID(2))
-        #expect(roster.members[1].clientURL == "http://h2:2")
+            memberList.members.map(\.clientURL) == ["http://h1:1", "https://api.example/a", "http://[::1]:3"])
+        #expect(memberList.members.map(\.url) == ["http://h1:1", "http://h2:2", "http://[::1]:3"])
+        #expect(memberList.members[2].advertisedURL == nil, "it is what the list says")
+        memberList.advertise(nil, for: NodeID(2))
+        #expect(memberList.members[1].clientURL == "http://h2:2")
         for unfit in [
             "", "h:1", "http://h:1\r\nSet-Cookie: a", "http://h 1",
             "http://" + String(repeating: "h", count: 600),
         ] {
-            #expect(!Roster.isFitToTell(unfit.utf8))
+            #expect(!MemberList.isValidClientURL(unfit.utf8))
         }
         var configuration = NodeConfiguration(name: "a", listen: ":1", dataDirectory: "data", members: three)
         configuration.advertise = "http://outside:80"
-        #expect(try Roster(configuration).ownMember.clientURL == "http://outside:80")
+        #expect(try MemberList(configuration).localMember.clientURL == "http://outside:80")
     }
 
     @Test func `refuses lists that make no cluster`() {
-        #expect(refusal([]) == "the cluster has no members")
-        #expect(refusal(three, own: "x") == "node 'x' is not a member of the cluster (a, b, c)")
-        #expect(refusal(three + [(name: "b", url: "http://h9:9")]) == "the cluster names 'b' twice")
+        #expect(rejection([]) == "the cluster has no members")
+        #expect(rejection(three, own: "x") == "node 'x' is not a member of the cluster (a, b, c)")
+        #expect(rejection(three + [(name: "b", url: "http://h9:9")]) == "the cluster names 'b' twice")
         #expect(
-            refusal(three + [(name: "d", url: "http://h2:2/")])
+            rejection(three + [(name: "d", url: "http://h2:2/")])
                 == "members 'b' and 'd' have the same URL http://h2:2")
     }
 
     @Test(arguments: ["", "a b", "a/b", "ä", "a\n", String(repeating: "x", count: 65)])
     func `refuses names that would not fit in a URL`(name: String) {
-        #expect(refusal([(name: name, url: "http://h:1")], own: name).contains("is not a valid name"))
+        #expect(rejection([(name: name, url: "http://h:1")], own: name).contains("is not a valid name"))
     }
 
     @Test(arguments: [
@@ -122,14 +123,14 @@ import Testing
         "http://h:", "ftp://h:1",
     ])
     func `refuses URLs that peers could not use`(url: String) {
-        #expect(refusal([(name: "a", url: url)]).contains("is not a URL of the form"))
+        #expect(rejection([(name: "a", url: url)]).contains("is not a URL of the form"))
     }
 
     @Test(arguments: [
         "http://h:1", "https://h:1", "http://h:65535//", "http://127.0.0.1:80", "http://a-b.example:7070",
     ])
     func `takes URLs that name a host and a port`(url: String) {
-        #expect(refusal([(name: "a", url: url)]) == "accepted")
+        #expect(rejection([(name: "a", url: url)]) == "accepted")
     }
 }
 
@@ -157,17 +158,17 @@ import Testing
 
 @Suite struct RequestIDTests {
     @Test func `no two are the same, on one node or on several, even if their clocks stand still`() {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         var seen: Set<RequestID> = []
         for _ in 0..<20 {
-            var ids = RequestIDs(seed: random.next())
+            var ids = RequestIDGenerator(seed: random.next())
             for _ in 0..<5_000 { seen.insert(ids.next(at: WallTime(milliseconds: 1_700_000_000_000))) }
         }
         #expect(seen.count == 100_000)
     }
 
     @Test func `later ones sort after earlier ones`() {
-        var ids = RequestIDs(seed: .max)
+        var ids = RequestIDGenerator(seed: .max)
         var last = ids.next(at: WallTime(milliseconds: 1))
         for time in 2...100 as ClosedRange<Int64> {
             let id = ids.next(at: WallTime(milliseconds: time))
@@ -182,7 +183,7 @@ import Testing
         var table = RequestTable()
         let importing = { (slot: UInt32) -> PendingRequest in
             .importing(
-                PendingRequest.Importing(
+                PendingRequest.ImportState(
                     handle: handle(slot), plan: Self.emptyImport, deadline: .never,
                     requestID: RequestID(high: 0, low: 0)))
         }
@@ -200,8 +201,8 @@ import Testing
     }
 
     private static let emptyImport: ImportPlan = {
-        let api = NativeAPI(
-            settings: NativeAPI.Settings(
+        let api = HTTPAPI(
+            settings: HTTPAPI.Settings(
                 nodeName: "n", advertisedURL: "http://n:1", clusterName: "c", version: "0")
         )
         let line = Array(#"{"key":"a","value":"b"}"#.utf8)
@@ -218,8 +219,8 @@ import Testing
 }
 
 @Suite struct InboxTests {
-    private func note(_ number: UInt64, channel: String = "a") -> Note {
-        Note(
+    private func note(_ number: UInt64, channel: String = "a") -> InboxMessage {
+        InboxMessage(
             sender: "n2", recipient: "n1", channel: channel, id: RequestID(high: 5, low: number),
             body: [UInt8(truncatingIfNeeded: number)])
     }
@@ -234,7 +235,7 @@ import Testing
         return inbox
     }
 
-    private func numbers(_ messages: [Inbox.Message]) -> [UInt64] { messages.map(\.note.id.low) }
+    private func numbers(_ messages: [Inbox.Message]) -> [UInt64] { messages.map(\.content.id.low) }
 
     @Test func `messages stay in the order in which they came, until they are taken out`() {
         var inbox = filled(6)
@@ -267,15 +268,15 @@ import Testing
     }
 
     @Test func `it is counted how often a message was shown`() {
-        let inboxes = Inboxes(own: "n1")
+        let inboxes = Inboxes(localName: "n1")
         let ids = (1...2).map { RequestID(high: 5, low: $0) }
-        #expect(inboxes.show(ids, of: "a", takes: true) == [1, 1])
-        #expect(inboxes.show([ids[0]], of: "a", takes: false) == [1])
-        #expect(inboxes.show(ids, of: "a", takes: false) == [2, 1])
-        #expect(inboxes.show(ids, of: "b", takes: false) == [1, 1], "another inbox")
+        #expect(inboxes.recordAttempts(ids, of: "a", consumes: true) == [1, 1])
+        #expect(inboxes.recordAttempts([ids[0]], of: "a", consumes: false) == [1])
+        #expect(inboxes.recordAttempts(ids, of: "a", consumes: false) == [2, 1])
+        #expect(inboxes.recordAttempts(ids, of: "b", consumes: false) == [1, 1], "another inbox")
         inboxes.forget([ids[1]], of: "a")
-        #expect(inboxes.show(ids, of: "a", takes: true) == [3, 1])
-        #expect(inboxes.show(ids, of: "a", takes: false) == [1, 1])
+        #expect(inboxes.recordAttempts(ids, of: "a", consumes: true) == [3, 1])
+        #expect(inboxes.recordAttempts(ids, of: "a", consumes: false) == [1, 1])
     }
 
     @Test func `a message is found by its identifier`() {
@@ -295,44 +296,44 @@ import Testing
     }
 
     @Test func `a full inbox refuses what comes, until something is taken out`() {
-        let inboxes = Inboxes(own: "n1")
+        let inboxes = Inboxes(localName: "n1")
         for number in 1...UInt64(Inbox.limit) { #expect(put(number, into: inboxes)) }
         #expect(!put(777_777, into: inboxes))
         #expect(put(1, into: inboxes, "b"), "another one has room")
         #expect(inboxes["a"].messages.count == Inbox.limit && inboxes["a"].messages[0].order == 1)
-        #expect(inboxes.change("a") { $0.remove(upTo: 1, alone: true) }.count == 1)
+        #expect(inboxes.modify("a") { $0.remove(upTo: 1, alone: true) }.count == 1)
         #expect(put(777_777, into: inboxes))
         #expect(inboxes.dropped == 0)
     }
 
     @Test func `what is said to all makes the oldest such message give way, and no other`() {
-        let inboxes = Inboxes(own: "n1")
+        let inboxes = Inboxes(localName: "n1")
         #expect(put(1, into: inboxes, "n1", to: "n1"))
         #expect(put(2, into: inboxes, "n1", to: ""))
         for number in 3...UInt64(Inbox.limit) { #expect(put(number, into: inboxes, "n1", to: "n1")) }
         #expect(put(777_777, into: inboxes, "n1", to: ""))
         #expect(numbers(inboxes["n1"].first(2, channel: nil)) == [1, 3])
-        #expect(inboxes["n1"].messages.last?.note.id.low == 777_777 && inboxes.dropped == 1)
+        #expect(inboxes["n1"].messages.last?.content.id.low == 777_777 && inboxes.dropped == 1)
     }
 
     @Test func `an inbox holds so many bytes, and so do all together`() {
-        let inboxes = Inboxes(own: "n1")
-        let (most, half) = (Inbox.byteLimit, Inbox.byteLimit / 2 - 1_000)
-        #expect(!put(1, into: inboxes, bytes: most))
+        let inboxes = Inboxes(localName: "n1")
+        let (limit, half) = (Inbox.byteLimit, Inbox.byteLimit / 2 - 1_000)
+        #expect(!put(1, into: inboxes, bytes: limit))
         let names = (1...100).map { "p\($0)" }
         let taken = names.filter { name in
             put(1, into: inboxes, name, bytes: half) && put(2, into: inboxes, name, bytes: half)
                 && !put(3, into: inboxes, name, bytes: half)
         }
-        #expect(taken.count == Inboxes.byteLimit / most)
+        #expect(taken.count == Inboxes.byteLimit / limit)
         let state = ParticipantState(
             json: Array(repeating: 49, count: 40_000), time: WallTime(milliseconds: 0), stamp: Stamp())
-        #expect(!inboxes.show(state, of: "p1"), "states count, too")
-        #expect(inboxes.close("p1").map(\.note.id.low) == [1, 2])
-        #expect(inboxes.show(state, of: "p1") && inboxes.state(of: "p1") == state)
-        #expect(!put(1, into: inboxes, "p1", bytes: most - 1_000))
+        #expect(!inboxes.publish(state, of: "p1"), "states count, too")
+        #expect(inboxes.close("p1").map(\.content.id.low) == [1, 2])
+        #expect(inboxes.publish(state, of: "p1") && inboxes.state(of: "p1") == state)
+        #expect(!put(1, into: inboxes, "p1", bytes: limit - 1_000))
         #expect(inboxes.close("p1").isEmpty && inboxes.state(of: "p1") == nil)
-        #expect(put(1, into: inboxes, "p1", bytes: most - 1_000))
+        #expect(put(1, into: inboxes, "p1", bytes: limit - 1_000))
     }
 
     @Test func `receipts for many messages go in pieces`() {

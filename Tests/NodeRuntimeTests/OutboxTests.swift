@@ -21,8 +21,8 @@ import Testing
             sent: WallTime(milliseconds: 0), until: WallTime(milliseconds: 1))
         record.recipients = peers.map { .init(name: "n\($0)", node: $0, state: .sent) }
         outbox.add(record)
-        for (place, peer) in peers.enumerated() {
-            outbox.expect(parts, of: id(number), to: peer, place: place)
+        for (index, peer) in peers.enumerated() {
+            outbox.track(parts, of: id(number), to: peer, index: index)
         }
     }
 
@@ -38,12 +38,12 @@ import Testing
         #expect(states(1) == [.sent, .sent])
         outbox.end(2, .acknowledged, to: peers[0], at: wall)
         #expect(states(1) == [.delivered, .sent])
-        #expect(outbox.settle(id(1), .taken, in: "n2", of: peers[0], at: wall) == [])
+        #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [])
         #expect(states(1) == [.acked, .sent])
         outbox.end(1, .expired, to: peers[1], at: wall)
         #expect(states(1) == [.acked, .expired])
         // The message had arrived after all.
-        #expect(outbox.settle(id(1), .taken, in: "n3", of: peers[1], at: wall) == [])
+        #expect(outbox.recordReceipt(id(1), .removing, in: "n3", of: peers[1], at: wall) == [])
         #expect(states(1) == [.acked, .acked])
     }
 
@@ -53,34 +53,36 @@ import Testing
             var record = MessageRecord(
                 id: id(number), delivery: .reliable, ordering: .none, channel: "c", from: "a",
                 sent: wall, until: wall)
-            record.once = OnceKey(key: "k", fingerprint: number)
+            record.idempotencyKey = IdempotencyKey(key: "k", fingerprint: number)
             record.recipients = [.init(name: "n2", node: peers[0], state: number == 1 ? .refused : .sent)]
             outbox.add(record)
             #expect(outbox.record(under: "k")?.id == (number == 1 ? nil : id(number)))
         }
-        for number in 4..<(4 + UInt64(Outbox.most)) { send(number) }
+        for number in 4..<(4 + UInt64(Outbox.maxRecords)) { send(number) }
         #expect(outbox.record(under: "k") == nil, "it was forgotten with the message")
     }
 
     @Test func `what was taken is not lost afterwards, and what is lost is not delivered`() {
         send(1)
-        _ = outbox.settle(id(1), .taken, in: "n2", of: peers[0], at: wall)
+        _ = outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall)
         outbox.end(1, .lost, to: peers[0], at: wall)
         #expect(states(1)?[0] == .acked)
         outbox.end(1, .lost, to: peers[1], at: wall)
         outbox.end(2, .acknowledged, to: peers[1], at: wall)
         #expect(states(1)?[1] == .lost)
         #expect(
-            outbox.settle(id(1), .taken, in: "n2", of: NodeID(9), at: wall) == [], "nobody it was sent to")
+            outbox.recordReceipt(id(1), .removing, in: "n2", of: NodeID(9), at: wall) == [],
+            "nobody it was sent to")
         #expect(
-            outbox.settle(id(7), .taken, in: "n2", of: peers[0], at: wall) == [], "no message of this node's")
+            outbox.recordReceipt(id(7), .removing, in: "n2", of: peers[0], at: wall) == [],
+            "no message of this node's")
     }
 
     @Test func `a stubborn message that was taken need not be sent any more`() {
         send(1, .stubborn, parts: [5])
-        #expect(outbox.settle(id(1), .taken, in: "n2", of: peers[0], at: wall) == [5])
-        #expect(outbox.settle(id(1), .taken, in: "n2", of: peers[0], at: wall) == [])
-        #expect(outbox.wayCount == 1)
+        #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [5])
+        #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [])
+        #expect(outbox.inFlightCount == 1)
         outbox.end(5, .expired, to: peers[1], at: wall)
         #expect(states(1) == [.acked, .expired])
         #expect(outbox.counters[.stubborn] == [.sent: 2, .acked: 1, .expired: 1])
@@ -91,20 +93,20 @@ import Testing
             id: id(1), delivery: .logged, ordering: .total, channel: "c", from: "a",
             sent: WallTime(milliseconds: 0), until: WallTime(milliseconds: 1))
         record.recipients = ["a", "b", "c"].map { .init(name: $0, node: nil, state: .delivered) }
-        outbox.add(record, [.kept(7), .refused, .kept(9)])
+        outbox.add(record, [.stored(7), .inboxFull, .stored(9)])
         outbox.await(id(1))
         #expect(outbox.expectedLogged.map(\.number).sorted() == [7, 9])
         outbox.end(logged: 8, wasTaken: true, at: wall)
-        #expect(outbox.moved.isEmpty && states(1) == [.delivered, .delivered, .delivered])
+        #expect(outbox.changed.isEmpty && states(1) == [.delivered, .delivered, .delivered])
         outbox.end(logged: 7, wasTaken: true, at: wall)
         outbox.end(logged: 9, wasTaken: false, at: wall)
-        #expect(outbox.moved == [id(1)] && states(1) == [.acked, .delivered, .expired])
+        #expect(outbox.changed == [id(1)] && states(1) == [.acked, .delivered, .expired])
         #expect(outbox.record(id(1))?.recipients[0].path == [.init(state: .acked, time: wall)])
         #expect(outbox.expectedLogged.isEmpty)
     }
 
     @Test func `the newest are remembered`() {
-        for number in 1...UInt64(Outbox.most + 1) { send(number, parts: []) }
+        for number in 1...UInt64(Outbox.maxRecords + 1) { send(number, parts: []) }
         #expect(outbox.record(id(1)) == nil && outbox.record(id(2)) != nil)
     }
 
@@ -113,22 +115,22 @@ import Testing
     @Test func `what is said can be read back`() throws {
         let trace = TraceContext(traceHigh: 1, traceLow: 2, span: 3, isSampled: true, state: "shop=1")
         for (trace, recipient) in [(trace, "n2"), (nil, "")] {
-            let note = Note(
+            let note = InboxMessage(
                 sender: "a", recipient: recipient, channel: "c", id: id(7), body: [0, 255], trace: trace)
             let stamp = Stamp(lamport: 812, hybrid: HybridTime(WallTime(milliseconds: 5), 3))
-            let words = try #require(Spoken(Spoken(note, stamp).encoded()))
-            #expect(words.note == note && words.stamp == stamp)
+            let words = try #require(StampedMessage(StampedMessage(note, stamp).encoded()))
+            #expect(words.message == note && words.stamp == stamp)
         }
     }
 
     @Test func `no bytes stop the process`() {
-        let note = Note(sender: "a", recipient: "n2", channel: "c", id: id(7), body: [1, 2, 3])
-        let whole = Spoken(note, Stamp(lamport: 1, hybrid: nil)).encoded()
-        for count in 0..<(whole.count - 3) { #expect(Spoken(Array(whole.prefix(count))) == nil) }
+        let note = InboxMessage(sender: "a", recipient: "n2", channel: "c", id: id(7), body: [1, 2, 3])
+        let whole = StampedMessage(note, Stamp(lamport: 1, hybrid: nil)).encoded()
+        for count in 0..<(whole.count - 3) { #expect(StampedMessage(Array(whole.prefix(count))) == nil) }
         // Times outside the supported calendar range.
         for milliseconds in [-1, 253_402_300_800_000, Int64.max] {
             let time = HybridTime(WallTime(milliseconds: milliseconds))
-            #expect(Spoken(Spoken(note, Stamp(hybrid: time)).encoded()) == nil)
+            #expect(StampedMessage(StampedMessage(note, Stamp(hybrid: time)).encoded()) == nil)
         }
     }
 }

@@ -7,34 +7,35 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct `Passwords` {
-    private static func bytes(_ text: String) -> Sealed { Sealed(Array(text.utf8)) }
+    private static func bytes(_ text: String) -> Redacted { Redacted(Array(text.utf8)) }
 
     /// RFC 7914, section 12.
     @Test func `are hashed as the standard says`() {
-        let hash = Secret.scrypt(
+        let hash = Crypto.scrypt(
             Array("pleaseletmein".utf8), salt: Array("SodiumChloride".utf8), cost: 14, blocks: 8, lanes: 1,
             count: 64)
         #expect(hash?.prefix(8).elementsEqual([0x70, 0x23, 0xbd, 0xcb, 0x3a, 0xfd, 0x73, 0x48]) == true)
-        #expect(Secret.digest([]).prefix(4).elementsEqual([0xe3, 0xb0, 0xc4, 0x42]))
-        #expect(Secret.random(16) != Secret.random(16))
+        #expect(Crypto.digest([]).prefix(4).elementsEqual([0xe3, 0xb0, 0xc4, 0x42]))
+        #expect(Crypto.random(16) != Crypto.random(16))
         #expect(
-            Secret.isSame([1, 2], [1, 2]) && !Secret.isSame([1, 2], [1, 3]) && !Secret.isSame([1], []))
+            Crypto.constantTimeEquals([1, 2], [1, 2]) && !Crypto.constantTimeEquals([1, 2], [1, 3])
+                && !Crypto.constantTimeEquals([1], []))
     }
 
     @Test func `are recognised by their hashes, whose text says how they are made`() throws {
         let made = PasswordLoop.result(
-            of: PasswordJob(ticket: 1, password: Self.bytes("correct horse"), form: nil))
+            of: PasswordJob(ticket: 1, password: Self.bytes("correct horse"), storedHash: nil))
         let text = String(decoding: try #require(made.hash).bytes, as: UTF8.self)
         #expect(text.hasPrefix("scrypt:14:8:5:"))
-        let form = try #require(PasswordForm(text))
+        let form = try #require(PasswordHash(text))
         #expect(form.text == text)
-        func isRight(_ password: String) -> Bool {
-            PasswordLoop.result(of: PasswordJob(ticket: 1, password: Self.bytes(password), form: form))
-                .isRight
+        func isValid(_ password: String) -> Bool {
+            PasswordLoop.result(of: PasswordJob(ticket: 1, password: Self.bytes(password), storedHash: form))
+                .succeeded
         }
-        #expect(isRight("correct horse"))
-        #expect(!isRight("correct horsf"))
-        #expect(!isRight(""))
+        #expect(isValid("correct horse"))
+        #expect(!isValid("correct horsf"))
+        #expect(!isValid(""))
     }
 
     @Test(arguments: [
@@ -43,52 +44,54 @@ import Testing
         "scrypt:14:8:5:001122334455667G:" + String(repeating: "00", count: 32),
     ])
     func `are never checked against what would take for ever, or is no hash`(_ text: String) {
-        #expect(PasswordForm(text) == nil)
+        #expect(PasswordHash(text) == nil)
     }
 
     @Test func `are not checked against a stored hash that takes too much memory`() {
-        var form = PasswordForm(
+        var form = PasswordHash(
             salt: [UInt8](repeating: 0, count: 16), hash: [UInt8](repeating: 0, count: 32))
-        #expect(!form.isCostly && form.memoryBytes == PasswordForm.maxMemory(within: 64 << 20))
-        (form.cost, form.blocks, form.lanes) = (17, 16, 1)
+        #expect(!form.isCostly && form.memoryBytes == PasswordHash.maxMemory(within: 64 << 20))
+        (form.cost, form.blockSize, form.parallelism) = (17, 16, 1)
         #expect(form.isCostly)
         let result = PasswordLoop.result(
-            of: PasswordJob(ticket: 1, password: Self.bytes("x"), form: form), maxMemory: 16 << 20)
-        #expect(!result.isRight && result.warning?.contains("256 MiB") == true)
+            of: PasswordJob(ticket: 1, password: Self.bytes("x"), storedHash: form), maxMemory: 16 << 20)
+        #expect(!result.succeeded && result.warning?.contains("256 MiB") == true)
     }
 
     @Test func `that were right are remembered for a minute`() {
-        var known = KnownPasswords()
+        var known = PasswordCache()
         let (now, form) = (Instant.zero + .seconds(100), Self.bytes("form"))
-        func show(_ password: String, _ ticket: UInt64, _ form: Sealed? = form) -> KnownPasswords.Standing {
-            known.show("zoe", Self.bytes(password), form, from: "", ticket: ticket, at: now)
+        func show(_ password: String, _ ticket: UInt64, _ form: Redacted? = form)
+            -> PasswordCache.AttemptStatus
+        {
+            known.beginAttempt("zoe", Self.bytes(password), form, from: "", ticket: ticket, at: now)
         }
         #expect(show("a", 1) == .new)
-        #expect(show("a", 2) == .underWay)
-        #expect(known.end(1, isRight: true, at: now) == [1, 2])
-        #expect(known.isRight("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
-        #expect(!known.isRight("zoe", Self.bytes("a"), form, at: now + .seconds(60)))
-        #expect(!known.isRight("zoe", Self.bytes("b"), form, at: now))
+        #expect(show("a", 2) == .inProgress)
+        #expect(known.finishCheck(1, isCorrect: true, at: now) == [1, 2])
+        #expect(known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(59)))
+        #expect(!known.isVerified("zoe", Self.bytes("a"), form, at: now + .seconds(60)))
+        #expect(!known.isVerified("zoe", Self.bytes("b"), form, at: now))
         // The password has been changed since.
-        #expect(!known.isRight("zoe", Self.bytes("a"), Self.bytes("other"), at: now))
-        #expect(show("a", 3) == .right)
+        #expect(!known.isVerified("zoe", Self.bytes("a"), Self.bytes("other"), at: now))
+        #expect(show("a", 3) == .verified)
     }
 
     @Test func `that are wrong are taken ten times a minute for a user, and count while they are checked`() {
-        var known = KnownPasswords()
+        var known = PasswordCache()
         var now = Instant.zero + .seconds(100)
-        func show(_ number: Int, by user: String = "zoe") -> KnownPasswords.Standing {
-            known.show(
+        func show(_ number: Int, by user: String = "zoe") -> PasswordCache.AttemptStatus {
+            known.beginAttempt(
                 user, Self.bytes("\(number)"), nil, from: "", ticket: UInt64(number), at: now)
         }
         for number in 1...10 { #expect(show(number) == .new) }
-        #expect(show(11) == .tooMany)
+        #expect(show(11) == .rateLimited)
         #expect(show(12, by: "alice") == .new)
         // One of the attempts was correct.
-        _ = known.end(10, isRight: true, at: now)
+        _ = known.finishCheck(10, isCorrect: true, at: now)
         #expect(show(13) == .new)
-        for number in 1...9 { _ = known.end(UInt64(number), isRight: false, at: now) }
-        #expect(show(14) == .tooMany)
+        for number in 1...9 { _ = known.finishCheck(UInt64(number), isCorrect: false, at: now) }
+        #expect(show(14) == .rateLimited)
         now = now + .seconds(60)
         #expect(show(15) == .new)
     }

@@ -32,7 +32,7 @@ import Testing
 
     @Test func onlyKnownPeersCauseWork() throws {
         let keyring = try PeerKeyring(name: "n1", keys: [])
-        keyring.use(["n2": PeerKeyring.Peer(url: "http://n2:1", isMember: true)])
+        keyring.update(["n2": PeerKeyring.Peer(url: "http://n2:1", isMember: true)])
         for name in ["n2", "stranger", "n2"] { keyring.compare(with: name) }
         #expect(keyring.takeWork() == PeerKeyring.Work(comparisons: ["n2"]))
     }

@@ -6,11 +6,11 @@ import WAL
 
 @Suite struct PosixDiskTests {
     private let disk = PosixDisk()
-    private let folder: Folder
+    private let directory: TemporaryDirectory
 
-    init() throws { folder = try Folder() }
+    init() throws { directory = try TemporaryDirectory() }
 
-    private func path(_ name: String) -> String { "\(folder.path)/\(name)" }
+    private func path(_ name: String) -> String { "\(directory.path)/\(name)" }
 
     private func contents(_ name: String) throws -> [UInt8] {
         let file = try disk.open(path(name))
@@ -36,7 +36,7 @@ import WAL
         try disk.write([7, 7], to: file, at: 6)
         try disk.write([], to: file, at: 100)
         try disk.sync(file)
-        try disk.settle(file)
+        try disk.syncAndDropCache(file)
         #expect(try disk.size(of: file) == 8)
         var buffer = [UInt8](repeating: 0xff, count: 10)
         #expect(try disk.read(file, at: 0, into: &buffer) == 8)
@@ -79,14 +79,14 @@ import WAL
         let opened = try disk.open(path("new"))
         defer { disk.close(opened) }
         try disk.rename(path("old"), to: path("new"))
-        try disk.syncDirectory(folder.path)
+        try disk.syncDirectory(directory.path)
         #expect(try contents("new") == [1])
         var byte: [UInt8] = [0]
         #expect(try disk.read(opened, at: 0, into: &byte) == 1)
         #expect(byte == [2])
-        #expect(try disk.list(folder.path) == ["new"])
+        #expect(try disk.list(directory.path) == ["new"])
         try disk.remove(path("new"))
-        #expect(try disk.list(folder.path).isEmpty)
+        #expect(try disk.list(directory.path).isEmpty)
     }
 
     @Test func `a folder lists what is in it`() throws {
@@ -107,14 +107,14 @@ import WAL
 
     @Test func `a data folder takes one node at a time`() throws {
         do {
-            let first = try DataFolder(disk: disk, path: path("data"))
-            let error = #expect(throws: DataFolderError.self) {
-                _ = try DataFolder(disk: PosixDisk(), path: path("data"))
+            let first = try DataDirectory(disk: disk, path: path("data"))
+            let error = #expect(throws: DataDirectoryError.self) {
+                _ = try DataDirectory(disk: PosixDisk(), path: path("data"))
             }
             #expect(error == .inUse(path: path("data")))
             _ = first.path
         }
-        _ = try DataFolder(disk: disk, path: path("data"))
+        _ = try DataDirectory(disk: disk, path: path("data"))
     }
 
     @Test func `errors name the operation, the file and the number`() throws {

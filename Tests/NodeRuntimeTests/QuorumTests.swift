@@ -17,12 +17,12 @@ private func configuration(
 }
 
 @Suite struct MembershipProgressTests {
-    private func list(_ parts: [MemberPart]) -> ClusterMembers {
+    private func list(_ parts: [DesiredRole]) -> ClusterMembers {
         var list = ClusterMembers()
         list.version = 5
         for (index, part) in parts.enumerated() {
             var member = ClusterMember(id: NodeID(UInt64(index + 1)), name: "n\(index + 1)", url: "")
-            member.part = part
+            member.role = part
             list.all.append(member)
         }
         return list
@@ -85,7 +85,7 @@ private func configuration(
         _ configuration: Configuration, unreachable: [UInt64], abstaining: [UInt64] = []
     ) -> String? {
         QuorumCheck(
-            configuration: configuration, own: NodeID(1), unreachable: Set(ids(unreachable)),
+            configuration: configuration, localID: NodeID(1), unreachable: Set(ids(unreachable)),
             abstaining: Set(ids(abstaining))
         ).failure { "n\($0.rawValue)" }
     }

@@ -10,21 +10,22 @@ import WAL
 @testable import NodeRuntime
 
 @Suite struct RestoreTests {
-    private let folder: Folder
+    private let directory: TemporaryDirectory
     private let disk = PosixDisk()
     private var configuration: NodeConfiguration
-    private let roster: Roster
+    private let memberList: MemberList
 
     init() throws {
-        folder = try Folder()
+        directory = try TemporaryDirectory()
         configuration = NodeConfiguration(
-            name: "b", listen: ":1", dataDirectory: "\(folder.path)/data",
+            name: "b", listen: ":1", dataDirectory: "\(directory.path)/data",
             members: [("a", "http://h:1"), ("b", "http://h:2"), ("c", "http://h:3")])
-        roster = try Roster(configuration)
+        memberList = try MemberList(configuration)
     }
 
-    private var identity: FolderIdentity {
-        FolderIdentity(cluster: roster.cluster, node: roster.own, nodeName: "b", group: .first, salt: 9)
+    private var identity: DirectoryIdentity {
+        DirectoryIdentity(
+            cluster: memberList.cluster, node: memberList.localID, nodeName: "b", group: .first, salt: 9)
     }
 
     private func command(_ index: UInt64) -> Entry {
@@ -45,7 +46,7 @@ import WAL
 
     /// Creates the data directory of a node whose log has `count` commands.
     private func prepare(entries count: UInt64, committed: UInt64, after base: UInt64 = 0) throws {
-        var data = try DataFolder(disk: disk, path: configuration.dataDirectory)
+        var data = try DataDirectory(disk: disk, path: configuration.dataDirectory)
         try data.initialise(as: identity, limits: smallLog)
         var log = try WriteAheadLog(
             disk: disk, directory: data.logDirectory, identity: identity, limits: smallLog)
@@ -59,9 +60,9 @@ import WAL
     private func writeCheckpoint(_ count: UInt64, cluster: ClusterID? = nil, flipping byte: Int? = nil) throws
     {
         let store = CheckpointStore(disk: disk, directory: "\(configuration.dataDirectory)/checkpoints")
-        let members = Configuration(voters: roster.members.map(\.id))
+        let members = Configuration(voters: memberList.members.map(\.id))
         var source = Store.CheckpointWriter(
-            state(count), cluster: cluster ?? roster.cluster, configuration: members.encode())
+            state(count), cluster: cluster ?? memberList.cluster, configuration: members.encode())
         var bytes: [UInt8] = []
         while let chunk = source.next() { bytes += chunk }
         if let byte { bytes[byte] ^= 1 }
@@ -76,7 +77,7 @@ import WAL
     }
 
     private func restored() throws -> Found {
-        let opened = try open(configuration, disk: disk, seed: 1, now: .zero)
+        let opened = try openDataDirectory(configuration, disk: disk, seed: 1, now: .zero)
         return Found(replica: opened.restored.replica, notes: opened.restored.notes)
     }
 
@@ -173,21 +174,21 @@ import WAL
         try prepare(entries: 1, committed: 1)
         configuration.name = "c"
         #expect(throws: StartError.self) {
-            _ = try open(configuration, disk: disk, seed: 1, now: .zero)
+            _ = try openDataDirectory(configuration, disk: disk, seed: 1, now: .zero)
         }
         configuration.name = "b"
         configuration.clusterName = "other"
         #expect(throws: StartError.self) {
-            _ = try open(configuration, disk: disk, seed: 1, now: .zero)
+            _ = try openDataDirectory(configuration, disk: disk, seed: 1, now: .zero)
         }
         configuration.clusterName = "parley"
         #expect(failure() == "started")
     }
 
     @Test func `a folder that is in use is refused`() throws {
-        let running = try open(configuration, disk: disk, seed: 1, now: .zero)
+        let running = try openDataDirectory(configuration, disk: disk, seed: 1, now: .zero)
         #expect(failure().contains("in use by another process"))
-        _ = running.restored.folder.path
+        _ = running.restored.directory.path
     }
 
     @Test mutating func `restarts do not put off a checkpoint that is due`() throws {

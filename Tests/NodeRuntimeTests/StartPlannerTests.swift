@@ -29,7 +29,7 @@ import Testing
         _ configuration: NodeConfiguration, _ views: [ClusterView], callers: [String] = [],
         others: ProbeResult = .unreachable("refused")
     ) throws -> StartPlan {
-        let cluster = try views.first?.cluster ?? Roster(configuration).cluster
+        let cluster = try views.first?.cluster ?? MemberList(configuration).cluster
         let callers = callers.map { Seed(url: Self.url($0), source: .caller(cluster)) }
         return try StartPlanner(configuration).plan(callers: callers) { url in
             views.first { Self.url($0.node) == url }.map { .view($0) } ?? others
@@ -47,7 +47,7 @@ import Testing
 
     @Test func `a founder keeps its first id for as long as the cluster does`() throws {
         let founder = configuration("a", cluster: ["a", "b"])
-        let cluster = try Roster(founder).cluster
+        let cluster = try MemberList(founder).cluster
         #expect(try plan(founder, [view(of: "b", ["a": 1, "b": 2], cluster: cluster)]) == .asConfigured)
         #expect(try plan(founder, [view(of: "b", [:], cluster: cluster)]) == .asConfigured)
         #expect(
@@ -125,7 +125,7 @@ import Testing
             .init(id: $0.id, name: $0.name, url: $0.name == "a" ? "http://old:1" : $0.url)
         }
         #expect(
-            try plan(configuration("a", join: ["b"]), [view], others: .namesake)
+            try plan(configuration("a", join: ["b"]), [view], others: .sameName)
                 == .join(through: [Self.url("b")], replacing: nil))
         #expect(
             try plan(configuration("a", join: ["b"]), [view], others: .notMember)

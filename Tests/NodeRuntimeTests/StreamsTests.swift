@@ -18,14 +18,14 @@ import WatchProtocol
             (self.topic, self.lines) = (topic, lines)
         }
 
-        func next(most: Int) -> StreamPiece {
-            let next = lines.prefix(min(most, pieceSize))
+        func next(limit: Int) -> StreamChunk {
+            let next = lines.prefix(min(limit, pieceSize))
             lines.removeFirst(next.count)
-            return StreamPiece(
-                lines: Array(next.joined().utf8), count: next.count, isBehind: !lines.isEmpty, isLast: isLast)
+            return StreamChunk(
+                lines: Array(next.joined().utf8), count: next.count, hasMore: !lines.isEmpty, isLast: isLast)
         }
-        func signOfLife() -> [UInt8] { Array("hb".utf8) }
-        func farewell(isStopping: Bool) -> [UInt8] { Array((isStopping ? "bye" : "end").utf8) }
+        func heartbeat() -> [UInt8] { Array("hb".utf8) }
+        func trailer(isStopping: Bool) -> [UInt8] { Array((isStopping ? "bye" : "end").utf8) }
     }
 
     private let streams = Streams()
@@ -36,10 +36,10 @@ import WatchProtocol
         _ handle: RequestHandle, at now: Int = 0, canTake: Bool = true, isStopping: Bool = false
     ) -> String {
         let step = streams.step(
-            handle, canTake: canTake, isStopping: isStopping, at: .milliseconds(now))
+            handle, isWritable: canTake, isStopping: isStopping, at: .milliseconds(now))
         guard let step else { return "" }
         return String(decoding: step.lines, as: UTF8.self)
-            + (step.isOver ? "|" + String(decoding: step.farewell, as: UTF8.self) : "")
+            + (step.isOver ? "|" + String(decoding: step.trailer, as: UTF8.self) : "")
     }
 
     @Test func `a stream is looked at when it begins, when something has come for it, and after a silence`() {
@@ -49,23 +49,23 @@ import WatchProtocol
         #expect(streams.deadline == .zero)
         #expect(streams.takeDue(at: .zero) == [one, two])
         #expect(step(one) == "" && step(two) == "")
-        #expect(streams.deadline == Instant.zero + Streams.silence)
-        streams.stir(.events)
+        #expect(streams.deadline == Instant.zero + Streams.heartbeatInterval)
+        streams.wake(.events)
         #expect(streams.takeDue(at: .milliseconds(1)) == [])
-        streams.stir(.inbox("b"))
+        streams.wake(.inbox("b"))
         #expect(streams.deadline == .zero)
         #expect(streams.takeDue(at: .milliseconds(1)) == [two])
         #expect(streams.takeDue(at: .milliseconds(9_499)) == [])
         #expect(streams.takeDue(at: .milliseconds(9_500)) == [one, two])
         #expect(step(one, at: 9_500) == "hb")
-        #expect(streams.count == 2 && streams.count(of: .inbox) == 2 && streams.count(of: .seat) == 0)
+        #expect(streams.count == 2 && streams.count(of: .inbox) == 2 && streams.count(of: .lock) == 0)
         streams.remove(one)
         streams.remove(two)
         #expect(streams.deadline == .never && streams.count(of: .inbox) == 0)
     }
 
     @Test func `a stream ends after so many, or so long, or with its source, or when the node stops`() {
-        streams.add(one, Source(.events, ["a", "b", "c"]), most: 2, at: .zero)
+        streams.add(one, Source(.events, ["a", "b", "c"]), limit: 2, at: .zero)
         #expect(step(one) == "ab|")
         streams.add(one, Source(.events, ["a"]), wait: .zero, at: .zero)
         #expect(step(one) == "a|end")
@@ -91,11 +91,11 @@ import WatchProtocol
     }
 
     @Test func `who does not read is looked at again in a while`() {
-        streams.add(one, Source(.seat(RowKey(.seat, "a")), ["a"]), at: .zero)
+        streams.add(one, Source(.lock(RowKey(.lock, "a")), ["a"]), at: .zero)
         #expect(streams.takeDue(at: .zero) == [one])
         #expect(step(one, canTake: false) == "")
-        #expect(streams.deadline == Instant.zero + Streams.pause)
-        #expect(streams.passedOver == [.seat: 1])
+        #expect(streams.deadline == Instant.zero + Streams.retryDelay)
+        #expect(streams.skipCounts == [.lock: 1])
         #expect(streams.takeDue(at: .milliseconds(50)) == [one])
         #expect(step(one, at: 50) == "a")
     }
@@ -104,11 +104,11 @@ import WatchProtocol
         final class Gone: StreamSource {
             let topic = StreamTopic.events
             var streams: Streams?
-            func next(most: Int) -> StreamPiece {
+            func next(limit: Int) -> StreamChunk {
                 streams?.remove(handle(1))
-                return StreamPiece()
+                return StreamChunk()
             }
-            func signOfLife() -> [UInt8] { [] }
+            func heartbeat() -> [UInt8] { [] }
         }
         let source = Gone()
         source.streams = streams
@@ -119,7 +119,7 @@ import WatchProtocol
     }
 
     @Test(arguments: 1...4) func `nobody is forgotten, whoever comes and goes`(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         var sources: [RequestHandle: Source] = [:]
         var now = 0
         for number in 0..<2_000 {
@@ -135,7 +135,7 @@ import WatchProtocol
             case 1, 2:
                 let topic = StreamTopic.inbox("\(random.next(below: 3))")
                 for source in sources.values where source.topic == topic { source.lines.append("\(number) ") }
-                streams.stir(topic)
+                streams.wake(topic)
             default: now += Int(random.next(below: 300))
             }
             let isFull = random.next(below: 3) == 0
@@ -147,11 +147,11 @@ import WatchProtocol
     }
 
     @Test func `how a lock stands is written once in a turn for all who see it alike`() {
-        let lines = SeatLines()
-        let view = SeatView(SeatName(.lock, "a"), limit: 100, format: .lines)
+        let lines = LockStateCache()
+        let view = LockView(LockID(.lock, "a"), limit: 100, format: .lines)
         for state in [UInt8](1...3) { #expect(lines.line(of: view) { [state] } == [1]) }
         lines.beginTurn()
         #expect(lines.line(of: view) { [4] } == [4])
-        #expect(lines.written == 2)
+        #expect(lines.encodedCount == 2)
     }
 }

@@ -15,13 +15,13 @@ import WAL
 @testable import NodeRuntime
 
 /// A temporary directory that is deleted with its owner.
-final class Folder {
+final class TemporaryDirectory {
     let path: String
 
     init() throws {
         let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         path = "\(parent)/parley-node-\(Entropy.seed())"
-        try Files.makeFolder(path)
+        try Files.createDirectory(path)
     }
 
     deinit { Self.clear(path) }
@@ -38,13 +38,13 @@ final class Folder {
 let smallLog = WAL.Limits(
     segmentBytes: 16 << 10, spareSliceBytes: 4 << 10, markSpacing: 1 << 10, readBytes: 4 << 10)
 
-let identity = FolderIdentity(
+let identity = DirectoryIdentity(
     cluster: ClusterID(7), node: NodeID(1), nodeName: "n1", group: .first, salt: 0x5a17)
 
 /// Creates an empty log in the directory.
-func newLog<D: Disk>(in folder: Folder, on disk: D) throws -> WriteAheadLog<D> {
-    try WriteAheadLog.create(disk: disk, directory: folder.path, identity: identity, limits: smallLog)
-    return try WriteAheadLog(disk: disk, directory: folder.path, identity: identity, limits: smallLog)
+func newLog<D: Disk>(in directory: TemporaryDirectory, on disk: D) throws -> WriteAheadLog<D> {
+    try WriteAheadLog.create(disk: disk, directory: directory.path, identity: identity, limits: smallLog)
+    return try WriteAheadLog(disk: disk, directory: directory.path, identity: identity, limits: smallLog)
 }
 
 func entry(_ index: UInt64, term: UInt64 = 1, bytes: Int = 100) -> Entry {
@@ -54,7 +54,7 @@ func entry(_ index: UInt64, term: UInt64 = 1, bytes: Int = 100) -> Entry {
 }
 
 /// Returns a message that is identified by its round.
-func sign(_ round: UInt64) -> Message {
+func markerMessage(_ round: UInt64) -> Message {
     Message(from: NodeID(1), to: NodeID(2), term: Term(1), body: .heartbeatResponse(round: round))
 }
 
@@ -102,7 +102,7 @@ final class Reports {
     init(capacity: Int = 1024) throws { mailbox = try Mailbox(capacity: capacity) }
 
     /// Returns the next report that `pick` selects, dropping those before it.
-    func next<Result>(within span: Instant.Span = .seconds(20), _ pick: (NodeInput) -> Result?) throws
+    func next<Result>(within span: Instant.TimeAmount = .seconds(20), _ pick: (NodeInput) -> Result?) throws
         -> Result
     {
         let deadline = Clock.now() + span
@@ -147,15 +147,15 @@ final class DiskRunner {
 
 /// Runs a ``CheckpointLoop`` on its own thread, in its own directory.
 final class CheckpointRunner {
-    let folder: Folder
+    let directory: TemporaryDirectory
     let store: CheckpointStore<PosixDisk>
     let inbox: Mailbox<CheckpointCommand>
     let reports: Reports
     private var thread: OwnedThread?
 
     init(cluster: UInt64 = 7) throws {
-        folder = try Folder()
-        store = CheckpointStore(disk: PosixDisk(), directory: folder.path)
+        directory = try TemporaryDirectory()
+        store = CheckpointStore(disk: PosixDisk(), directory: directory.path)
         inbox = try Mailbox(capacity: 1024)
         reports = try Reports()
         let loop = CheckpointLoop(

@@ -10,8 +10,8 @@ import Testing
 @Suite struct WaitersTests {
     private let waiters = Waiters()
     private var store = Keyspace()
-    private let api = NativeAPI(
-        settings: NativeAPI.Settings(
+    private let api = HTTPAPI(
+        settings: HTTPAPI.Settings(
             nodeName: "n1", advertisedURL: "http://n1:1", clusterName: "test", version: "0.1.0"))
 
     init() { _ = waiters.due(in: store, at: .zero) }
@@ -108,11 +108,11 @@ import Testing
         hold(5, .message(try local("/inbox/n1?wait=1s")))
         hold(6, .transition(try local("/raft/transitions?wait=1s"), known: 3))
         write("a")
-        waiters.isStirred = true
+        waiters.needsRecheck = true
         waiters.wake(.polled(RowKey(.task, 8)))
         waiters.wake(.inbox("n2"))
         #expect(due() == [])
-        let signs: [Waiters.Sign] = [
+        let signs: [Waiters.Trigger] = [
             .polled(RowKey(.task, 7)), .polled(RowKey(.job, 7)), .polled(RowKey(.group, "g")),
             .polled(.member("w", of: "g")), .inbox("n1"), .transition,
         ]
@@ -226,7 +226,7 @@ import Testing
         waiters.insert(
             Waiter(
                 handle: handle(slot),
-                cause: .end(of: request(number), plan, isRepeat: isRepeat), deadline: .never))
+                cause: .completion(of: request(number), plan, isRepeat: isRepeat), deadline: .never))
     }
 
     @Test mutating func `everybody who waits for a request hears of its end, in the order of coming`() throws
@@ -234,7 +234,7 @@ import Testing
         try wait(1, for: 2)
         try wait(2, for: 1)
         try wait(3, for: 2, isRepeat: true)
-        waiters.isStirred = true
+        waiters.needsRecheck = true
         write("any")
         #expect(due(at: 1_000_000) == [])
         #expect(waiters.requests == [request(1), request(2)])
@@ -258,12 +258,12 @@ import Testing
 
     private let jobs = RowKey(.queue, "jobs")
 
-    private mutating func wait(_ slot: UInt32, at row: RowKey, until end: Int = 50) throws -> RepeatPlan {
+    private mutating func wait(_ slot: UInt32, at row: RowKey, until end: Int = 50) throws -> RetryPlan {
         let plan = try writePlan("/queues/jobs/receive?wait=5s")
         waiters.insert(
             Waiter(
-                handle: handle(slot), cause: .turn(at: row, plan), deadline: .milliseconds(end)))
-        return try #require(plan.repeats)
+                handle: handle(slot), cause: .retry(at: row, plan), deadline: .milliseconds(end)))
+        return try #require(plan.retry)
     }
 
     @Test mutating func `who has waited longest for a row is tried first`() throws {
@@ -280,25 +280,27 @@ import Testing
 
     @Test mutating func `a claim of several kinds waits in the lanes of those kinds alone`() throws {
         let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
-        hold(1, .turn(at: try #require(plan.repeats).row, plan))
+        hold(1, .retry(at: try #require(plan.retry).row, plan))
         #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
         #expect(waiters.takeOldest(at: RowKey(.taskLane, "b"))?.handle == handle(1))
         #expect(waiters.rows.isEmpty)
     }
 
     @Test mutating func `who is tried again waits for no longer than at first`() throws {
-        let wish = try wait(1, at: jobs)
+        let options = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
-        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(50))
-        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
+        #expect(waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(50))
+        #expect(
+            waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
     @Test mutating func `a try that was refused leaves nothing to the connection's next request`() throws {
-        let wish = try wait(1, at: jobs)
+        let options = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
-        #expect(waiters.finishTry(handle(1)) == true)
-        #expect(waiters.finishTry(handle(1)) == false)
-        #expect(waiters.waitEnd(of: handle(1), wish, since: .milliseconds(40)) == .milliseconds(5_040))
+        #expect(waiters.finishRetry(handle(1)) == true)
+        #expect(waiters.finishRetry(handle(1)) == false)
+        #expect(
+            waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
     @Test mutating func `a turn that was put off comes at its time, if anybody waits`() throws {
@@ -325,8 +327,8 @@ import Testing
         for _ in 0..<1_000 {
             let taken = waiters.takeOldest(at: jobs)
             let (oldest, plan) = try #require(taken)
-            let end = waiters.waitEnd(of: oldest, try #require(plan.repeats), since: .zero)
-            waiters.insert(Waiter(handle: oldest, cause: .turn(at: jobs, plan), deadline: end))
+            let end = waiters.waitDeadline(of: oldest, try #require(plan.retry), since: .zero)
+            waiters.insert(Waiter(handle: oldest, cause: .retry(at: jobs, plan), deadline: end))
         }
         #expect(due(at: 49) == [])
         #expect(due(at: 55) == [-2])

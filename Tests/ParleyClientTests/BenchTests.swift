@@ -35,8 +35,8 @@ import Testing
             #expect(progress == .complete(status: status, closes: closes), "cut at \(cut)")
         }
         var parser = ResponseParser()
-        for place in bytes.indices.dropLast() {
-            let progress = parser.feed(bytes[place...place])
+        for index in bytes.indices.dropLast() {
+            let progress = parser.feed(bytes[index...index])
             #expect(progress == .incomplete)
         }
         let last = parser.feed(bytes.suffix(1))
@@ -78,7 +78,7 @@ import Testing
 @Suite struct PaceTests {
     @Test func `a fixed rate is due at its times however late it is asked`() {
         let end = Instant.zero + .milliseconds(10)
-        var pace = Pace(rate: 1000, start: .zero, end: end)
+        var pace = RequestSchedule(rate: 1000, start: .zero, end: end)
         #expect(pace.next(.zero) == .zero)
         var due: [Int64] = []
         for _ in 0..<4 {
@@ -92,7 +92,7 @@ import Testing
     }
 
     @Test func `a closed loop is due at once until the end`() {
-        var pace = Pace(rate: nil, start: .zero, end: Instant(nanoseconds: 10))
+        var pace = RequestSchedule(rate: nil, start: .zero, end: Instant(nanoseconds: 10))
         let first = pace.take(Instant(nanoseconds: 5))
         let last = pace.take(Instant(nanoseconds: 10))
         #expect(first == Instant(nanoseconds: 5))
@@ -138,7 +138,8 @@ import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct BenchRunTests {
     @Test func `a server that refuses and closes is measured to the end`() throws {
-        let node = try FakeEndpoint(.answer(200, body: "x"), .answer(404), .close, .answer(200, body: "y"))
+        let node = try FakeEndpoint(
+            .response(200, body: "x"), .response(404), .close, .response(200, body: "y"))
         defer { node.stop() }
         let workload = Workload(
             dialect: .native, keys: 10, valueSize: 8, rangeSize: 10, writePercent: 50, prefix: "b/", seed: 1)
@@ -153,7 +154,7 @@ import Testing
     }
 
     @Test func `a stall is charged to all that it delays`() throws {
-        let node = try FakeEndpoint(.answer(200), .silence(.milliseconds(250)), .answer(200))
+        let node = try FakeEndpoint(.response(200), .silence(.milliseconds(250)), .response(200))
         defer { node.stop() }
         let workload = Workload(
             dialect: .native, keys: 10, valueSize: 8, rangeSize: 10, writePercent: 50, prefix: "b/", seed: 1)

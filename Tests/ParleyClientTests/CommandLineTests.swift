@@ -97,7 +97,7 @@ private func serve(
             (["lst"], "did you mean list?"), (["task", "lsit"], "did you mean list?"),
             (["events", "publsh", "a"], "did you mean publish?"), (["guardian", "x"], "is internal"),
             (["lease", "hold", "--ttl", "5s", "--put", "k"], "key=value"),
-            (["task", "add", String(standingFor: [0x6b, 0xe9])], "k\\xe9"),
+            (["task", "add", String(rawBytes: [0x6b, 0xe9])], "k\\xe9"),
         ] as [([String], String)])
     func `wrong usage is one line that names what is wrong, and exit code 2`(
         arguments: [String], name: String
@@ -179,12 +179,12 @@ private func serve(
         ("2", 2_000_000_000), ("1.5s", 1_500_000_000), ("10us", 10_000),
     ])
     func `lengths of time are read`(text: String, nanoseconds: Int64) {
-        #expect(TimeSpan(argument: text)?.span == Instant.Span(nanoseconds: nanoseconds))
+        #expect(DurationArgument(argument: text)?.span == Instant.TimeAmount(nanoseconds: nanoseconds))
     }
 
     @Test(arguments: ["", "ms", "-1s", "1 s", "1y", "1e3s", ".5", "1.2.3", "9999999999999h", "nan", "٣s"])
     func `what is no length of time is refused`(text: String) {
-        #expect(TimeSpan(argument: text) == nil)
+        #expect(DurationArgument(argument: text) == nil)
     }
 
     @Test func `sizes are read`() {
@@ -199,15 +199,15 @@ private func serve(
 
 @Suite(.timeLimit(.minutes(1))) struct ExitCodeTests {
     @Test(arguments: [
-        (FakeReply.answer(404, body: #"{"code":"key_not_found"}"#), ["get", "k"], 3),
-        (.answer(404, body: #"{"code":"member_not_found"}"#), ["transfer", "n9"], 3),
-        (.answer(200, body: #"{"deleted":0,"revision":3}"#), ["delete", "k"], 3),
-        (.answer(412, body: #"{"code":"precondition_failed"}"#), ["put", "k", "v", "--if-absent"], 4),
-        (.answer(412, body: #"{"code":"precondition_failed"}"#), ["delete", "k", "--if-revision", "2"], 4),
-        (.answer(503, body: #"{"code":"no_leader"}"#), ["leader"], 5),
-        (.answer(504), ["put", "k", "v"], 5), (.close, ["put", "k", "v"], 5), (.close, ["get", "k"], 5),
-        (.answer(503), ["status"], 5), (.answer(400, body: #"{"code":"bad_key"}"#), ["get", "k"], 1),
-        (.answer(200, body: "not JSON"), ["members"], 1),
+        (FakeReply.response(404, body: #"{"code":"key_not_found"}"#), ["get", "k"], 3),
+        (.response(404, body: #"{"code":"member_not_found"}"#), ["transfer", "n9"], 3),
+        (.response(200, body: #"{"deleted":0,"revision":3}"#), ["delete", "k"], 3),
+        (.response(412, body: #"{"code":"precondition_failed"}"#), ["put", "k", "v", "--if-absent"], 4),
+        (.response(412, body: #"{"code":"precondition_failed"}"#), ["delete", "k", "--if-revision", "2"], 4),
+        (.response(503, body: #"{"code":"no_leader"}"#), ["leader"], 5),
+        (.response(504), ["put", "k", "v"], 5), (.close, ["put", "k", "v"], 5), (.close, ["get", "k"], 5),
+        (.response(503), ["status"], 5), (.response(400, body: #"{"code":"bad_key"}"#), ["get", "k"], 1),
+        (.response(200, body: "not JSON"), ["members"], 1),
     ])
     func `what happened is told by the exit code`(reply: FakeReply, arguments: [String], code: Int) throws {
         let node = try FakeEndpoint(reply)
@@ -222,7 +222,7 @@ private func serve(
     }
 
     @Test func `nobody there is exit code 5`() throws {
-        let result = run("get", "k", "--endpoints", try FakeEndpoint.nobody())
+        let result = run("get", "k", "--endpoints", try FakeEndpoint.unusedAddress())
         #expect(result.code == 5)
     }
 }

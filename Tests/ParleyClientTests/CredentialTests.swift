@@ -61,8 +61,8 @@ private func child(
         try PrivateFile.write("second\n", to: file)
         #expect(endpoint.token == "second")
         let exported = ["PARLEY_AUTH_TOKEN": "own", "PARLEY_ENDPOINTS": "c:3"]
-        let kept = try child(of: exported, fencingToken: 1, tokenFile: file)
-        #expect(try token(kept) == "own" && kept["PARLEY_ENDPOINTS"] == "c:3")
+        let retained = try child(of: exported, fencingToken: 1, tokenFile: file)
+        #expect(try token(retained) == "own" && retained["PARLEY_ENDPOINTS"] == "c:3")
         let variables = try child(of: [:], fencingToken: 1, tokenFile: file)
         #expect(variables["PARLEY_TOKEN_FILE"] == file && variables["PARLEY_AUTH_TOKEN"] == nil)
         #expect(try child(of: ["PARLEY_TOKEN": "own"], tokenFile: file)["PARLEY_TOKEN"] == "own")
@@ -72,64 +72,64 @@ private func child(
 }
 
 @Suite(.timeLimit(.minutes(1))) struct `Retries after a rejection` {
-    private static let limited = FakeReply.answer(
+    private static let limited = FakeReply.response(
         429, fields: ["Retry-After: 1"], body: #"{"code":"rate_limited"}"#)
 
     private func client(
-        _ node: FakeEndpoint, timeout: Instant.Span = .seconds(20), source: TokenSource? = nil
+        _ node: FakeEndpoint, timeout: Instant.TimeAmount = .seconds(20), source: TokenSource? = nil
     ) throws -> ClusterClient<CurlTransport> {
         let endpoint = try #require(Endpoint(node.url))
         return ClusterClient(
             endpoints: [source.map(endpoint.with(tokenSource:)) ?? endpoint], timeout: timeout,
-            carrier: CurlTransport())
+            transport: CurlTransport())
     }
 
-    @Test(arguments: [limited, .answer(503, fields: ["Retry-After: 1"], body: #"{"code":"overloaded"}"#)])
+    @Test(arguments: [limited, .response(503, fields: ["Retry-After: 1"], body: #"{"code":"overloaded"}"#)])
     func `a write waits for Retry-After`(_ rejection: FakeReply) throws {
-        let node = try FakeEndpoint(rejection, .answer(200))
+        let node = try FakeEndpoint(rejection, .response(200))
         var client = try client(node)
         let start = ContinuousClock.now
-        #expect(try client.perform(Call("PUT", "/kv/a", query: [("wait", "900ms")])).status == 200)
+        #expect(try client.perform(ParleyRequest("PUT", "/kv/a", query: [("wait", "900ms")])).status == 200)
         #expect(ContinuousClock.now - start >= .seconds(1))
         #expect(node.lines.count == 2 && node.lines[1].contains("wait=1ms"))
     }
 
     @Test func `a Retry-After beyond the timeout fails, and holds back only that request`() throws {
         let node = try FakeEndpoint(
-            .answer(429, fields: ["Retry-After: 50"], body: #"{"code":"rate_limited"}"#), .answer(200))
+            .response(429, fields: ["Retry-After: 50"], body: #"{"code":"rate_limited"}"#), .response(200))
         var client = try client(node)
-        for _ in 0..<3 { #expect(try client.perform(Call("GET", "/kv/a")).status == 429) }
+        for _ in 0..<3 { #expect(try client.perform(ParleyRequest("GET", "/kv/a")).status == 429) }
         #expect(node.requests.count == 1)
-        #expect(try client.perform(Call("POST", "/leases/l-1/renew")).status == 200)
+        #expect(try client.perform(ParleyRequest("POST", "/leases/l-1/renew")).status == 200)
     }
 
     @Test func `a held lock's Retry-After is not waited for`() throws {
-        let node = try FakeEndpoint(.answer(409, fields: ["Retry-After: 1"]), .answer(200))
+        let node = try FakeEndpoint(.response(409, fields: ["Retry-After: 1"]), .response(200))
         var client = try client(node)
-        #expect(try client.perform(Call("POST", "/locks/a/acquire")).status == 409)
+        #expect(try client.perform(ParleyRequest("POST", "/locks/a/acquire")).status == 409)
     }
 
     @Test func `a 401 is retried once the token is replaced`() throws {
-        let node = try FakeEndpoint(.answer(200), .answer(401), .answer(200))
+        let node = try FakeEndpoint(.response(200), .response(401), .response(200))
         // The new token appears a few reads after the rejection.
         let reads = Atomic(0)
         let source = TokenSource(token: "old") {
             node.requests.count >= 2 && reads.add(1, ordering: .relaxed).newValue > 3 ? "new" : nil
         }
         var client = try client(node, source: source)
-        for _ in 0..<2 { #expect(try client.perform(Call("PUT", "/kv/a")).status == 200) }
+        for _ in 0..<2 { #expect(try client.perform(ParleyRequest("PUT", "/kv/a")).status == 200) }
         #expect(node.requests.map { $0.contains("Bearer new") } == [false, false, true])
     }
 
     @Test(arguments: [true, false]) func `a 401 stands without a replacement`(_ hasWorked: Bool) throws {
-        let node = try FakeEndpoint(.answer(401))
+        let node = try FakeEndpoint(.response(401))
         // A token that never worked is not waited for, however long the grace period is.
         let source = TokenSource(
             token: "old", file: nil, gracePeriod: hasWorked ? .milliseconds(100) : .seconds(600)
         ) { nil }
         if hasWorked { source.markAccepted() }
         var client = try client(node, source: source)
-        #expect(try client.perform(Call("GET", "/kv/a")).status == 401)
+        #expect(try client.perform(ParleyRequest("GET", "/kv/a")).status == 401)
         #expect(node.requests.count == 1)
     }
 }

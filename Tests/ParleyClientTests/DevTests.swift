@@ -7,7 +7,8 @@ import Testing
 
 @Suite struct DevTests {
     @Test func `nodes get names, ports, folders and each other's URLs`() throws {
-        let plan = try DevPlan(nodes: 2, port: 7071, folder: "f", extra: ["--log-level", "debug"])
+        let plan = try DevPlan(
+            nodes: 2, port: 7071, directory: "f", extraArguments: ["--log-level", "debug"])
         #expect(plan.cluster == "n1=http://127.0.0.1:7071,n2=http://127.0.0.1:7072")
         let arguments = plan.arguments(of: plan.nodes[1])
         let command = try Serve.parse(Array(arguments.dropFirst()))
@@ -49,11 +50,11 @@ import Testing
         #expect(line.event == "leader")
         #expect(line.leader == "n2")
         #expect(line.term == 7)
-        #expect(line.clock == "10:52:33.120")
-        #expect(!line.isTrouble)
+        #expect(line.timeOfDay == "10:52:33.120")
+        #expect(!line.isWarningOrError)
         let plain = LogLine(Array("parley: cannot listen\u{1b}".utf8))
         #expect(plain.message == "parley: cannot listen\\x1b")
-        #expect(plain.isTrouble)
+        #expect(plain.isWarningOrError)
     }
 
     @Test func `tables line up and end where their text ends`() {

@@ -9,13 +9,14 @@ import Testing
 
     private func client(_ urls: String..., timeout: Int = 2000) throws -> ClusterClient<CurlTransport> {
         let endpoints = try Endpoint.list(urls.joined(separator: ",")).get()
-        return ClusterClient(endpoints: endpoints, timeout: .milliseconds(timeout), carrier: CurlTransport())
+        return ClusterClient(
+            endpoints: endpoints, timeout: .milliseconds(timeout), transport: CurlTransport())
     }
 
     @Test func `a node that is not there is passed over`() throws {
-        let node = try FakeEndpoint(.answer(201, body: Self.put))
+        let node = try FakeEndpoint(.response(201, body: Self.put))
         defer { node.stop() }
-        var client = try client(try FakeEndpoint.nobody(), node.url)
+        var client = try client(try FakeEndpoint.unusedAddress(), node.url)
         let result = try client.put([107], [118])
         #expect(result.revision == Revision(7))
         #expect(result.created)
@@ -24,8 +25,8 @@ import Testing
 
     @Test func `a write that was refused with 503 is tried at the next node, once at each`() throws {
         let busy = try FakeEndpoint(
-            .answer(503, body: #"{"code":"no_leader","detail":"nobody leads","applied":"no"}"#))
-        let node = try FakeEndpoint(.answer(200, body: Self.put))
+            .response(503, body: #"{"code":"no_leader","detail":"nobody leads","applied":"no"}"#))
+        let node = try FakeEndpoint(.response(200, body: Self.put))
         defer {
             busy.stop()
             node.stop()
@@ -37,12 +38,12 @@ import Testing
     }
 
     @Test(arguments: [
-        FakeReply.answer(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
+        FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
         .silence(.milliseconds(2500)),
     ])
     func `a write that does the same once or twice is tried elsewhere`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
-        let second = try FakeEndpoint(.answer(200, body: #"{"renewed":true}"#))
+        let second = try FakeEndpoint(.response(200, body: #"{"renewed":true}"#))
         defer {
             first.stop()
             second.stop()
@@ -55,14 +56,15 @@ import Testing
 
     @Test func `a thing that is wished for is asked of one node, which may leave it open`() throws {
         let node = try FakeEndpoint(
-            .answer(200, body: #"{"token":51}"#),
-            .answer(409, body: #"{"code":"lock_held","detail":"a has it"}"#),
-            .answer(503, body: #"{"code":"no_leader"}"#), .close,
-            .answer(404, body: #"{"code":"lease_not_found"}"#))
+            .response(200, body: #"{"token":51}"#),
+            .response(409, body: #"{"code":"lock_held","detail":"a has it"}"#),
+            .response(503, body: #"{"code":"no_leader"}"#), .close,
+            .response(404, body: #"{"code":"lease_not_found"}"#))
         defer { node.stop() }
         var client = try client(node.url, timeout: 300)
-        func ask(_ kind: SeatKind = .lock) throws -> SeatAnswer {
-            try client.acquire(kind, "x", query: [("wait", "5s")], key: "k-1", at: client.endpoints[0])
+        func ask(_ kind: LockKind = .lock) throws -> LockAcquireResult {
+            try client.acquire(
+                kind, "x", query: [("wait", "5s")], idempotencyKey: "k-1", at: client.endpoints[0])
         }
         guard case .held(51, _) = try ask(), case .inVain = try ask(.semaphore),
             case .open = try ask(.election),
@@ -82,14 +84,14 @@ import Testing
     }
 
     @Test(arguments: [
-        FakeReply.answer(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#),
-        .answer(503, body: #"{"code":"shutting_down","applied":"unknown"}"#), .answer(500), .close,
+        FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#),
+        .response(503, body: #"{"code":"shutting_down","applied":"unknown"}"#), .response(500), .close,
         .raw("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), .raw("not HTTP at all\r\n\r\n"),
         .silence(.milliseconds(2500)),
     ])
     func `a write that may have happened is never repeated`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
-        let second = try FakeEndpoint(.answer(200, body: Self.put))
+        let second = try FakeEndpoint(.response(200, body: Self.put))
         defer {
             first.stop()
             second.stop()
@@ -106,7 +108,7 @@ import Testing
     }
 
     @Test(arguments: [
-        FakeReply.answer(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
+        FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
         .silence(.milliseconds(2500)),
     ])
     func `a put without a condition is repeated under the same key`(reply: FakeReply) throws {
@@ -114,7 +116,7 @@ import Testing
             node.requests.first?.split(separator: "\r\n").first { $0.hasPrefix("Idempotency-Key: put-") }
         }
         let first = try FakeEndpoint(reply)
-        let second = try FakeEndpoint(.answer(200, body: Self.put))
+        let second = try FakeEndpoint(.response(200, body: Self.put))
         defer {
             first.stop()
             second.stop()
@@ -126,7 +128,7 @@ import Testing
 
     @Test func `that one node did not repeat a write says nothing of the node before`() throws {
         let first = try FakeEndpoint(.close)
-        let second = try FakeEndpoint(.answer(503, body: #"{"code":"no_leader","applied":"no"}"#))
+        let second = try FakeEndpoint(.response(503, body: #"{"code":"no_leader","applied":"no"}"#))
         defer {
             first.stop()
             second.stop()
@@ -142,7 +144,7 @@ import Testing
 
     @Test func `the request id of an unknown outcome is told`() throws {
         let node = try FakeEndpoint(
-            .answer(
+            .response(
                 504, fields: ["Parley-Request-Id: 01JD"], body: #"{"code":"outcome_unknown","detail":"lost"}"#
             ))
         defer { node.stop() }
@@ -152,13 +154,13 @@ import Testing
     }
 
     @Test(arguments: [
-        FakeReply.answer(504), .answer(500), .answer(503), .close,
+        FakeReply.response(504), .response(500), .response(503), .close,
         .raw("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx"),
         .silence(.milliseconds(1500)),
     ])
     func `a read goes on to the next node whatever happened`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
-        let second = try FakeEndpoint(.answer(200, fields: ["ETag: \"42\""], body: "value"))
+        let second = try FakeEndpoint(.response(200, fields: ["ETag: \"42\""], body: "value"))
         defer {
             first.stop()
             second.stop()
@@ -172,9 +174,9 @@ import Testing
 
     @Test func `an answer that says no is an answer and nobody else is asked`() throws {
         let first = try FakeEndpoint(
-            .answer(
+            .response(
                 412, body: #"{"code":"precondition_failed","detail":"at 44","status":412,"applied":"no"}"#))
-        let second = try FakeEndpoint(.answer(200, body: Self.put))
+        let second = try FakeEndpoint(.response(200, body: Self.put))
         defer {
             first.stop()
             second.stop()
@@ -194,8 +196,8 @@ import Testing
     }
 
     @Test func `the node that answered is asked first the next time`() throws {
-        let first = try FakeEndpoint(.answer(503))
-        let second = try FakeEndpoint(.answer(200, body: "x"))
+        let first = try FakeEndpoint(.response(503))
+        let second = try FakeEndpoint(.response(200, body: "x"))
         defer {
             first.stop()
             second.stop()
@@ -207,9 +209,9 @@ import Testing
     }
 
     @Test func `when nobody can serve, each one's reason is told`() throws {
-        let absent = try FakeEndpoint.nobody()
+        let absent = try FakeEndpoint.unusedAddress()
         let busy = try FakeEndpoint(
-            .answer(503, body: #"{"code":"no_quorum","detail":"two of three are gone"}"#))
+            .response(503, body: #"{"code":"no_quorum","detail":"two of three are gone"}"#))
         defer { busy.stop() }
         var client = try client(absent, busy.url)
         let error = #expect(throws: ClientError.self) { _ = try client.put([107], [118]) }
@@ -223,7 +225,7 @@ import Testing
 
     @Test func `a key that is not there is no failure`() throws {
         let node = try FakeEndpoint(
-            .answer(404, body: #"{"code":"key_not_found"}"#), .answer(404, body: "proxy"))
+            .response(404, body: #"{"code":"key_not_found"}"#), .response(404, body: "proxy"))
         defer { node.stop() }
         var client = try client(node.url)
         #expect(try client.get([107]) == nil)
@@ -233,11 +235,11 @@ import Testing
 
     @Test func `pages are followed by their cursor and bytes come out of both forms`() throws {
         let node = try FakeEndpoint(
-            .answer(
+            .response(
                 200,
                 body:
                     #"{"revision":9,"items":[{"key":"a","value":"1","revision":3}],"next":"c+/=","count":2}"#),
-            .answer(200, body: #"{"revision":9,"items":[{"key_b64":"/w==","value_b64":"AAE="}]}"#))
+            .response(200, body: #"{"revision":9,"items":[{"key_b64":"/w==","value_b64":"AAE="}]}"#))
         defer { node.stop() }
         var client = try client(node.url)
         let first = try client.list(prefix: [97, 38, 255], limit: 1)
@@ -255,7 +257,7 @@ import Testing
     }
 
     @Test func `dots, slashes and odd bytes of a key arrive as they are`() throws {
-        let node = try FakeEndpoint(.answer(200, body: "x"))
+        let node = try FakeEndpoint(.response(200, body: "x"))
         defer { node.stop() }
         var client = try client(node.url)
         for key in ["a/../b", "./x", "a//b/", "ü ?#%2F"] { _ = try client.get(Array(key.utf8)) }
@@ -267,12 +269,12 @@ import Testing
     }
 
     @Test func `status asks every member and says who is silent`() throws {
-        let absent = try FakeEndpoint.nobody()
+        let absent = try FakeEndpoint.unusedAddress()
         let report = #"{"term":4,"leader":"n1","revision":12,"commit_index":15,"health":"degraded"}"#
         let members = #"{"items":[{"name":"n1","url":"URL"},{"name":"n2","url":"\#(absent)"}]}"#
         let node = try FakeEndpoint(
-            .answer(200, body: members.replacing("URL", with: "http://n1.invalid:1")),
-            .answer(200, fields: ["Parley-Node: n1"], body: report))
+            .response(200, body: members.replacing("URL", with: "http://n1.invalid:1")),
+            .response(200, fields: ["Parley-Node: n1"], body: report))
         defer { node.stop() }
         var client = try client(node.url)
         let nodes = try client.status()

@@ -8,11 +8,11 @@ import Synchronization
 /// A fake node's reaction to one request.
 enum FakeReply: Sendable {
     /// Sends a response.
-    case answer(Int, fields: [String] = [], body: String = "")
+    case response(Int, fields: [String] = [], body: String = "")
     /// Reads the request and closes the connection.
     case close
     /// Reads the request and sends nothing for this long.
-    case silence(Instant.Span)
+    case silence(Instant.TimeAmount)
     /// Sends these bytes as they are, then closes.
     case raw(String)
 }
@@ -41,7 +41,7 @@ final class FakeEndpoint: Sendable {
     func stop() { stopped.store(true, ordering: .relaxed) }
 
     /// Returns an address with no listener.
-    static func nobody() throws -> String {
+    static func unusedAddress() throws -> String {
         let listener = try TCPListener(on: "127.0.0.1:0")
         return "http://\(listener.address)"
     }
@@ -65,7 +65,7 @@ final class FakeEndpoint: Sendable {
         case .close: return
         case .silence(let span): usleep(UInt32(span.microseconds))
         case .raw(let text): send(text, to: connection)
-        case .answer(let status, let fields, let body):
+        case .response(let status, let fields, let body):
             let lines =
                 ["HTTP/1.1 \(status) X", "Content-Length: \(body.utf8.count)", "Connection: close"] + fields
             send(lines.joined(separator: "\r\n") + "\r\n\r\n" + body, to: connection)
@@ -79,7 +79,7 @@ final class FakeEndpoint: Sendable {
         // Wait until the client has read everything: closing early could reset the connection.
         var chunk = [UInt8](repeating: 0, count: 1024)
         while waitReadable(connection.number),
-            chunk.withUnsafeMutableBytes({ connection.receive(into: $0) }) != .ended
+            chunk.withUnsafeMutableBytes({ connection.receive(into: $0) }) != .endOfStream
         {}
     }
 
@@ -94,7 +94,8 @@ final class FakeEndpoint: Sendable {
                 if body >= Int(length ?? "0") ?? 0 { return text }
             }
             guard waitReadable(connection.number) else { return nil }
-            guard case .moved(let count) = chunk.withUnsafeMutableBytes({ connection.receive(into: $0) })
+            guard
+                case .transferred(let count) = chunk.withUnsafeMutableBytes({ connection.receive(into: $0) })
             else {
                 return nil
             }

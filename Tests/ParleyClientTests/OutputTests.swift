@@ -26,29 +26,29 @@ import Testing
     }
 
     @Test func `a file has its name when it is whole`() throws {
-        let folder = "/tmp/parley-output-\(getpid())"
-        try Files.makeFolder(folder)
-        defer { rmdir(folder) }
+        let directory = "/tmp/parley-output-\(getpid())"
+        try Files.createDirectory(directory)
+        defer { rmdir(directory) }
         do {
-            let output = try OutputFile(folder + "/left")
+            let output = try OutputFile(directory + "/left")
             try output.write([1, 2])
-            #expect(try Files.list(folder) == ["left.part"])
+            #expect(try Files.list(directory) == ["left.part"])
         }
-        #expect(try Files.list(folder).isEmpty)
-        var output = try OutputFile(folder + "/whole")
+        #expect(try Files.list(directory).isEmpty)
+        var output = try OutputFile(directory + "/whole")
         try output.write([1, 2])
         try output.finish()
-        #expect(try Files.list(folder) == ["whole"])
-        try Files.remove(folder + "/whole")
+        #expect(try Files.list(directory) == ["whole"])
+        try Files.remove(directory + "/whole")
         let full = try OutputFile("/dev/full")
         #expect(throws: SystemError.self) { try full.write([1]) }
     }
 
     @Test func `texts are taken as editors save them`() throws {
-        #expect(try withoutMark([0xef, 0xbb, 0xbf, 0x7b], "f") == [0x7b])
-        #expect(try withoutMark([0x7b], "f") == [0x7b])
+        #expect(try removingByteOrderMark([0xef, 0xbb, 0xbf, 0x7b], "f") == [0x7b])
+        #expect(try removingByteOrderMark([0x7b], "f") == [0x7b])
         for wide in [[0xff, 0xfe, 0x7b, 0], [0xfe, 0xff, 0, 0x7b], [0x7b, 0], [0, 0x7b]] as [[UInt8]] {
-            let failure = #expect(throws: CommandFailure.self) { try withoutMark(wide, "f") }
+            let failure = #expect(throws: CommandFailure.self) { try removingByteOrderMark(wide, "f") }
             #expect(failure?.message == "f is UTF-16: save it as UTF-8")
         }
     }
@@ -56,12 +56,13 @@ import Testing
     @Test func `a cell is on one line, and tells lengths of time in words`() throws {
         let item = try JSONValue(
             parsing: #"{"a":{"b":"x\ny"},"left_ms":3599000,"body_b64":"/w==","on":true,"no":[],"l":[1,"b"]}"#)
-        let table = Table(noun: "thing", columns: [], words: ("held", "free"))
+        let table = Table(noun: "thing", columns: [], booleanLabels: ("held", "free"))
         let cells = ["a.b", "left_ms", "body", "on", "no", "l", "missing", "on.deeper"].map {
             table.cell(item, $0)
         }
         #expect(cells == ["x\\ny", "59m59s", "\\xff", "held", "-", "1,b", "-", "-"])
-        #expect([0.25, 999, 59_999, 90_000_000].map(readable) == ["0.3 ms", "999.0 ms", "59s", "1d1h"])
+        #expect(
+            [0.25, 999, 59_999, 90_000_000].map(formatDuration) == ["0.3 ms", "999.0 ms", "59s", "1d1h"])
     }
 }
 
@@ -70,8 +71,8 @@ import Testing
         let node = try FakeEndpoint(reply)
         defer { node.stop() }
         let endpoints = try Endpoint.list(node.url).get()
-        var client = ClusterClient(endpoints: endpoints, timeout: .seconds(2), carrier: CurlTransport())
-        return try client.store(lines: [10], count: count, key: "k")
+        var client = ClusterClient(endpoints: endpoints, timeout: .seconds(2), transport: CurlTransport())
+        return try client.bulkImport(lines: [10], count: count, idempotencyKey: "k")
     }
 
     @Test func `the lines that failed are told`() throws {
@@ -81,14 +82,14 @@ import Testing
             {"lines":2,"applied":1,"failed":1,"revision":7}
 
             """
-        let report = try store(.answer(200, body: body), count: 2)
+        let report = try store(.response(200, body: body), count: 2)
         #expect(report.applied == 1)
         #expect(report.failures.map(\.line) == [2] && report.failures.map(\.reason) == ["no value"])
     }
 
     @Test func `also if none was any good`() throws {
         let body = #"{"code":"invalid","errors":[{"field":"line 1","message":"bad"}]}"#
-        let report = try store(.answer(422, body: body), count: 2)
+        let report = try store(.response(422, body: body), count: 2)
         #expect(report.applied == 0)
         #expect(report.failures.map(\.reason) == ["bad", "it can't be imported"])
     }

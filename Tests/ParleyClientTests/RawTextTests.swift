@@ -12,29 +12,29 @@ import Testing
             Array("\u{10FF7F}\u{10FF80}\u{10FFE9}\u{10FFFF}".utf8),
         ] as [[UInt8]])
     func `any bytes come back`(bytes: [UInt8]) {
-        #expect(String(standingFor: bytes).rawBytes == bytes)
+        #expect(String(rawBytes: bytes).rawBytes == bytes)
     }
 
     @Test func `so do bytes by chance`() {
-        var chance = SystemRandomNumberGenerator()
+        var suffix = SystemRandomNumberGenerator()
         for _ in 0..<2_000 {
             let bytes =
-                (0..<Int.random(in: 0...12, using: &chance)).map { _ in
-                    [0x41, 0x80, 0x8f, 0xbe, 0xbf, 0xc3, 0xe9, 0xf4, 0xff].randomElement(using: &chance) ?? 0
+                (0..<Int.random(in: 0...12, using: &suffix)).map { _ in
+                    [0x41, 0x80, 0x8f, 0xbe, 0xbf, 0xc3, 0xe9, 0xf4, 0xff].randomElement(using: &suffix) ?? 0
                 } as [UInt8]
-            #expect(String(standingFor: bytes).rawBytes == bytes)
+            #expect(String(rawBytes: bytes).rawBytes == bytes)
         }
     }
 
     @Test func `text stays text`() {
-        #expect(String(standingFor: Array("caf\u{e9}".utf8)) == "caf\u{e9}")
-        #expect(String(standingFor: Array("caf\u{e9}".utf8)).isText)
-        #expect(!String(standingFor: [0xe9]).isText)
+        #expect(String(rawBytes: Array("caf\u{e9}".utf8)) == "caf\u{e9}")
+        #expect(String(rawBytes: Array("caf\u{e9}".utf8)).isValidUTF8)
+        #expect(!String(rawBytes: [0xe9]).isValidUTF8)
     }
 
     @Test func `bytes stand in a request as they were given`() {
-        let text = String(standingFor: [0x61, 0xe9])
-        #expect(Call.path("/locks", text) == "/locks/a%E9")
-        #expect(Call("GET", "/watch", query: [("prefix", text)]).target == "/watch?prefix=a%E9")
+        let text = String(rawBytes: [0x61, 0xe9])
+        #expect(ParleyRequest.path("/locks", text) == "/locks/a%E9")
+        #expect(ParleyRequest("GET", "/watch", query: [("prefix", text)]).target == "/watch?prefix=a%E9")
     }
 }

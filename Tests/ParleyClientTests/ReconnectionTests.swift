@@ -42,8 +42,8 @@ import Testing
         #"{"bye":"shutting_down"}"#,
     ])
     func `a stream that a node ends resumes at the next one`(lastLine: String) throws {
-        let first = try FakeEndpoint(.answer(200, body: #"{"bookmark":7}"# + "\n" + lastLine + "\n"))
-        let second = try FakeEndpoint(.answer(200, body: Self.change))
+        let first = try FakeEndpoint(.response(200, body: #"{"bookmark":7}"# + "\n" + lastLine + "\n"))
+        let second = try FakeEndpoint(.response(200, body: Self.change))
         defer { for node in [first, second] { node.stop() } }
         let stream = ChangeStream(
             [], from: 3, endpoints: try endpoints(first.url, second.url), timeout: .seconds(1))
@@ -55,7 +55,7 @@ import Testing
 
     @Test func `a compacted stream is not resumed`() throws {
         let node = try FakeEndpoint(
-            .answer(200, body: #"{"error":{"status":410,"code":"compacted"}}"# + "\n"))
+            .response(200, body: #"{"error":{"status":410,"code":"compacted"}}"# + "\n"))
         defer { node.stop() }
         let stream = ChangeStream([], from: 3, endpoints: try endpoints(node.url), timeout: .seconds(1))
         #expect(throws: ClientError.self) { try stream.follow(pause: {}, reporting: { _ in }) { _ in true } }

@@ -97,10 +97,10 @@ private func environment(_ variables: [String: String]) -> Environment {
         ("PARLEY_DATA-DIR", "PARLEY_DATA_DIR"), ("PARLEY_PORT", "PARLEY_LISTEN"),
         ("PARLEY_TOKENFILE", "PARLEY_TOKEN_FILE"),
     ])
-    func `the right name is suggested, and the value is not shown`(name: String, meant: String) {
+    func `the right name is suggested, and the value is not shown`(name: String, meant suggestion: String) {
         #expect(
             warnings("\(name)=secret") == [
-                "the environment variable \(name) is unknown and ignored; did you mean \(meant)?"
+                "the environment variable \(name) is unknown and ignored; did you mean \(suggestion)?"
             ])
     }
 
@@ -141,10 +141,12 @@ private func environment(_ variables: [String: String]) -> Environment {
     }
 
     @Test func `a client command follows the same rules`() throws {
-        let node = try FakeEndpoint(.answer(404, body: #"{"code":"key_not_found"}"#))
+        let node = try FakeEndpoint(.response(404, body: #"{"code":"key_not_found"}"#))
         defer { node.stop() }
         var errors = ""
-        let arguments = ["get", "k", "--endpoints", try FakeEndpoint.nobody(), "--endpoints", node.url]
+        let arguments = [
+            "get", "k", "--endpoints", try FakeEndpoint.unusedAddress(), "--endpoints", node.url,
+        ]
         let code = Program.run(
             Parley.self, arguments + ["--timeout", "20s", "--timeout", "30s"], output: { _ in },
             errors: { errors += $0 })

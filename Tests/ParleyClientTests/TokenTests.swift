@@ -8,22 +8,23 @@ import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct `Tokens` {
     @Test func `go with every call, to the node that a call is sent on to as well`() throws {
-        let home = try FakeEndpoint(.answer(200, body: "{}"))
+        let home = try FakeEndpoint(.response(200, body: "{}"))
         let node = try FakeEndpoint(
-            .answer(200, body: "{}"), .answer(307, fields: ["Location: \(home.url)/state"]))
+            .response(200, body: "{}"), .response(307, fields: ["Location: \(home.url)/state"]))
         let endpoint = try #require(Endpoint(node.url)?.with(token: "parley-a-b"))
         #expect(!"\(endpoint)".contains("parley-a-b"))
-        var client = ClusterClient(endpoints: [endpoint], timeout: .seconds(5), carrier: CurlTransport())
-        _ = try client.succeed(Call("GET", "/kv/a"))
-        _ = try client.succeed(Call("GET", "/state"))
+        var client = ClusterClient(endpoints: [endpoint], timeout: .seconds(5), transport: CurlTransport())
+        _ = try client.sendChecked(ParleyRequest("GET", "/kv/a"))
+        _ = try client.sendChecked(ParleyRequest("GET", "/state"))
         for request in node.requests + home.requests {
             #expect(request.contains("Authorization: Bearer parley-a-b\r\n"))
         }
         #expect(node.requests.count == 2 && home.requests.count == 1)
-        let stranger = try FakeEndpoint(.answer(200, body: "{}"))
+        let stranger = try FakeEndpoint(.response(200, body: "{}"))
         client = ClusterClient(
-            endpoints: [try #require(Endpoint(stranger.url))], timeout: .seconds(5), carrier: CurlTransport())
-        _ = try client.succeed(Call("GET", "/kv/a"))
+            endpoints: [try #require(Endpoint(stranger.url))], timeout: .seconds(5),
+            transport: CurlTransport())
+        _ = try client.sendChecked(ParleyRequest("GET", "/kv/a"))
         #expect(stranger.requests.allSatisfy { !$0.contains("Authorization") })
     }
 

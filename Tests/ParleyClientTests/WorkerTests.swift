@@ -8,24 +8,24 @@ import Testing
 
 @Suite struct TailTests {
     @Test func `the end of an output is kept, from a whole character on`() {
-        var tail = Tail(limit: 5)
+        var tail = TailBuffer(limit: 5)
         tail.append(Array("abc".utf8))
-        #expect(tail.end() == Array("abc".utf8) && !tail.isCut)
+        #expect(tail.suffix() == Array("abc".utf8) && !tail.isTruncated)
         tail.append(Array("de".utf8))
-        #expect(tail.end() == Array("abcde".utf8) && !tail.isCut)
+        #expect(tail.suffix() == Array("abcde".utf8) && !tail.isTruncated)
         tail.append(Array("é€x".utf8))
-        #expect(tail.end() == Array("€x".utf8) && tail.isCut)
-        #expect(tail.end(2) == Array("x".utf8))
+        #expect(tail.suffix() == Array("€x".utf8) && tail.isTruncated)
+        #expect(tail.suffix(2) == Array("x".utf8))
         for _ in 0..<1_000 { tail.append([1, 2, 3]) }
-        #expect(tail.end() == [2, 3, 1, 2, 3])
-        #expect(Tail(limit: 5).end() == [])
+        #expect(tail.suffix() == [2, 3, 1, 2, 3])
+        #expect(TailBuffer(limit: 5).suffix() == [])
     }
 }
 
 @Suite(.timeLimit(.minutes(1))) struct WorkerClientTests {
     private func client(_ nodes: FakeEndpoint...) throws -> ClusterClient<CurlTransport> {
         let endpoints = try Endpoint.list(nodes.map(\.url).joined(separator: ",")).get()
-        return ClusterClient(endpoints: endpoints, timeout: .seconds(2), carrier: CurlTransport())
+        return ClusterClient(endpoints: endpoints, timeout: .seconds(2), transport: CurlTransport())
     }
 
     private let task =
@@ -33,12 +33,13 @@ import Testing
         + #""token":9,"deadline":"x","timeout_ms":3000}"#
 
     @Test func `a task comes with its payload as it was sent`() throws {
-        let node = try FakeEndpoint(.answer(200, body: task), .answer(204), .answer(503), .answer(400))
+        let node = try FakeEndpoint(
+            .response(200, body: task), .response(204), .response(503), .response(400))
         defer { node.stop() }
         var client = try client(node)
-        func ask() throws -> TaskAnswer {
+        func ask() throws -> TaskClaimResult {
             try client.claimTask(
-                for: "w", kinds: ["a", "b"], wait: .seconds(1), key: "k1", at: client.endpoints[0])
+                for: "w", kinds: ["a", "b"], wait: .seconds(1), idempotencyKey: "k1", at: client.endpoints[0])
         }
         guard case .task(let handout) = try ask() else {
             Issue.record("no task")
@@ -56,15 +57,15 @@ import Testing
     }
 
     @Test func `what became of a task is told again elsewhere, under the same key`() throws {
-        let (dead, node) = (try FakeEndpoint(.close), try FakeEndpoint(.answer(200, body: "{}")))
+        let (dead, node) = (try FakeEndpoint(.close), try FakeEndpoint(.response(200, body: "{}")))
         defer {
             dead.stop()
             node.stop()
         }
         var client = try client(dead, node)
-        let handout = TaskHandout(
+        let handout = TaskClaim(
             id: "t-7", kind: "k", payload: [], attempt: 1, maximumAttempts: 3, token: 9, timeout: .seconds(3))
-        try client.report(.fail(Array("done".utf8)), of: handout, key: "k2")
+        try client.report(.fail(Array("done".utf8)), of: handout, idempotencyKey: "k2")
         for request in [dead.requests[0], node.requests[0]] {
             #expect(request.hasPrefix("POST /tasks/t-7/fail?token=9"))
             #expect(request.lowercased().contains("idempotency-key: k2") && request.hasSuffix("done"))

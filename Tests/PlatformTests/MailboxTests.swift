@@ -27,7 +27,7 @@ import Testing
     @Test func `the bell rings in the poller while something waits, and not after a drain`() throws {
         let mailbox = try Mailbox<Int>(capacity: 10)
         var poller = try Poller()
-        try poller.add(mailbox.bell.descriptor, token: 42, for: .read)
+        try poller.add(mailbox.wakeup.descriptor, token: 42, for: .read)
         var ready: [Poller.Ready] = []
         poller.wait(until: Clock.now(), into: &ready)
         #expect(ready.isEmpty)
@@ -76,7 +76,7 @@ import Testing
         #expect(batch.isEmpty)
         #expect(waited >= .milliseconds(30) && waited < .seconds(5))
         // A wake-up without an element does not end the wait.
-        mailbox.bell.ring()
+        mailbox.wakeup.signal()
         mailbox.wait(until: Clock.now() + .milliseconds(10), into: &batch)
         #expect(batch.isEmpty)
     }

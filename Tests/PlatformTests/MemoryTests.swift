@@ -32,7 +32,7 @@ import Testing
 
     @Test func `what this process has is more than nothing and less than there is`() {
         #expect((1 << 20..<Memory.available()).contains(Memory.used()))
-        #expect(FileSystemRoom(of: "/").map { $0.free <= $0.total && $0.total > 0 } == true)
-        #expect(FileSystemRoom(of: "/no such folder") == nil)
+        #expect(FileSystemSpace(of: "/").map { $0.free <= $0.total && $0.total > 0 } == true)
+        #expect(FileSystemSpace(of: "/no such folder") == nil)
     }
 }

@@ -8,15 +8,15 @@ import Testing
         for _ in 0..<2000 {
             switch listener.accept() {
             case .connection(let socket): return socket
-            case .nobody: usleep(1000)
-            case .lost: continue
+            case .wouldBlock: usleep(1000)
+            case .aborted: continue
             case .exhausted: return nil
             }
         }
         return nil
     }
 
-    private func receive(_ socket: borrowing Descriptor) -> Transfer {
+    private func receive(_ socket: borrowing Descriptor) -> IOResult {
         var buffer = [UInt8](repeating: 0, count: 100)
         for _ in 0..<2000 {
             let outcome = buffer.withUnsafeMutableBytes { socket.receive(into: $0) }
@@ -26,7 +26,7 @@ import Testing
         return .blocked
     }
 
-    private func send(_ text: String, on socket: borrowing Descriptor) -> Transfer {
+    private func send(_ text: String, on socket: borrowing Descriptor) -> IOResult {
         var text = text
         return text.withUTF8 { socket.send(UnsafeRawBufferPointer($0)) }
     }
@@ -67,14 +67,14 @@ import Testing
                 Issue.record("no connection over \(host)")
                 continue
             }
-            #expect(send("hello", on: client) == .moved(5))
-            #expect(receive(server) == .moved(5))
+            #expect(send("hello", on: client) == .transferred(5))
+            #expect(receive(server) == .transferred(5))
         }
     }
 
     @Test func `reads and writes never block, and each end is told apart`() throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
-        guard case .nobody = listener.accept() else {
+        guard case .wouldBlock = listener.accept() else {
             Issue.record("a connection from nowhere")
             return
         }
@@ -86,13 +86,13 @@ import Testing
         var buffer = [UInt8](repeating: 0, count: 10)
         #expect(buffer.withUnsafeMutableBytes { server.receive(into: $0) } == .blocked)
         client.finishSending()
-        #expect(receive(server) == .ended)
-        #expect(send("late", on: server) == .moved(4))
-        #expect(receive(client) == .moved(4))
+        #expect(receive(server) == .endOfStream)
+        #expect(send("late", on: server) == .transferred(4))
+        #expect(receive(client) == .transferred(4))
         // Fill the socket buffers until the send blocks.
         let block = [UInt8](repeating: 1, count: 1 << 20)
         var sent = 0
-        while case .moved(let count) = block.withUnsafeBytes({ server.send($0) }) { sent += count }
+        while case .transferred(let count) = block.withUnsafeBytes({ server.send($0) }) { sent += count }
         #expect(sent > 0)
     }
 
@@ -125,12 +125,12 @@ import Testing
         #expect(throws: SystemError(code: EEXIST, call: "epoll_ctl")) {
             try poller.add(server, token: 3, for: .read)
         }
-        #expect(send("abc", on: client) == .moved(3))
+        #expect(send("abc", on: client) == .transferred(3))
         for _ in 0..<2 {
             poller.wait(until: Clock.now() + .seconds(5), into: &ready)
             #expect(ready.map(\.token) == [.max - 1], "the level stays until the bytes are read")
         }
-        #expect(receive(server) == .moved(3))
+        #expect(receive(server) == .transferred(3))
         try poller.change(server, token: 9, to: .write)
         poller.wait(until: Clock.now() + .seconds(5), into: &ready)
         #expect(ready.map(\.token) == [9])
@@ -181,8 +181,8 @@ import Testing
         }
         usleep(60_000)
         #expect(server.silence >= .milliseconds(50))
-        #expect(send("x", on: client) == .moved(1))
-        #expect(receive(server) == .moved(1))
+        #expect(send("x", on: client) == .transferred(1))
+        #expect(receive(server) == .transferred(1))
         #expect(server.silence < .milliseconds(50))
     }
 
@@ -210,13 +210,13 @@ import Testing
             let port = listener.address.port
             let early = begin(port)
             let isIn = connects(early, within: 1000)
-            listener.dropNewcomers()
+            listener.dropNewConnections()
             let late = begin(port)
             let isLateIn = connects(late, within: 50)
             #expect(isIn && !isLateIn)
             if let accepted = accept(listener) {
-                #expect(send("x", on: early) == .moved(1))
-                #expect(receive(accepted) == .moved(1))
+                #expect(send("x", on: early) == .transferred(1))
+                #expect(receive(accepted) == .transferred(1))
             } else {
                 Issue.record("who came before is lost")
             }

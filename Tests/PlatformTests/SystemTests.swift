@@ -6,18 +6,18 @@ import Testing
 @Suite struct SystemTests {
     @Test func `an interrupted call is made again`() throws {
         var calls = 0
-        let answer = try attempt("test") { () -> Int32 in
+        let response = try systemCall("test") { () -> Int32 in
             calls += 1
             errno = EINTR
             return calls < 3 ? -1 : 7
         }
-        #expect(answer == 7)
+        #expect(response == 7)
         #expect(calls == 3)
     }
 
     @Test func `a failed call says its name, its number and the system's words`() {
         let error = #expect(throws: SystemError.self) {
-            try attempt("bind") { () -> Int32 in
+            try systemCall("bind") { () -> Int32 in
                 errno = EADDRINUSE
                 return -1
             }
@@ -27,7 +27,7 @@ import Testing
 
     @Test func `a lost descriptor stops the process`() async {
         await #expect(processExitsWith: .failure) {
-            try attempt("write") { write(9999, "x", 1) }
+            try systemCall("write") { write(9999, "x", 1) }
         }
         await #expect(processExitsWith: .failure) {
             let descriptor = try Files.open("/dev/null", .read)
@@ -96,14 +96,14 @@ import Testing
 
 @Suite struct FileTests {
     @Test func `files keep what is written, and folders what is renamed`() throws {
-        let folder = "/tmp/parley-files-\(Entropy.seed())"
-        try Files.makeFolder("\(folder)/a/b")
-        try Files.makeFolder("\(folder)/a/b")
+        let directory = "/tmp/parley-files-\(Entropy.seed())"
+        try Files.createDirectory("\(directory)/a/b")
+        try Files.createDirectory("\(directory)/a/b")
         defer {
-            try? Files.remove("\(folder)/a/b/new")
-            for path in ["\(folder)/a/b", "\(folder)/a", folder] { rmdir(path) }
+            try? Files.remove("\(directory)/a/b/new")
+            for path in ["\(directory)/a/b", "\(directory)/a", directory] { rmdir(path) }
         }
-        let path = "\(folder)/a/b/old"
+        let path = "\(directory)/a/b/old"
         do {
             let file = try Files.open(path, .create)
             try file.write(Array("hello".utf8), at: 0)
@@ -121,20 +121,20 @@ import Testing
             #expect(try file.size() == 4096)
         }
         #expect(throws: SystemError(code: EEXIST, call: "open")) { _ = try Files.open(path, .create) }
-        try Files.rename(path, to: "\(folder)/a/b/new")
-        try Files.syncFolder("\(folder)/a/b")
-        #expect(try Files.list("\(folder)/a/b") == ["new"])
+        try Files.rename(path, to: "\(directory)/a/b/new")
+        try Files.syncDirectory("\(directory)/a/b")
+        #expect(try Files.list("\(directory)/a/b") == ["new"])
         #expect(throws: SystemError(code: ENOENT, call: "open")) { _ = try Files.open(path, .read) }
-        #expect(throws: SystemError(code: ENOENT, call: "opendir")) { try Files.list("\(folder)/none") }
+        #expect(throws: SystemError(code: ENOENT, call: "opendir")) { try Files.list("\(directory)/none") }
     }
 
     @Test func `a process may have more descriptors than it began with, up to a limit`() async {
         await #expect(processExitsWith: .success) {
             var limit = rlimit(rlim_cur: 200, rlim_max: 300)
             setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)
-            guard ProcessLimits.allowDescriptors(100) == 200 else { exit(2) }
-            guard ProcessLimits.allowDescriptors(250) == 250 else { exit(3) }
-            guard ProcessLimits.allowDescriptors(1000) == 300 else { exit(4) }
+            guard ProcessLimits.raiseDescriptorLimit(100) == 200 else { exit(2) }
+            guard ProcessLimits.raiseDescriptorLimit(250) == 250 else { exit(3) }
+            guard ProcessLimits.raiseDescriptorLimit(1000) == 300 else { exit(4) }
             var last: Int32 = 0
             while case let next = open("/dev/null", O_RDONLY), next >= 0 { last = next }
             guard last == 299 else { exit(5) }

@@ -61,17 +61,17 @@ import Testing
 
     @Test func `a place that is taken, and one that is none, are named`() throws {
         let a = try UDPSocket(on: "127.0.0.1:0")
-        let place = "127.0.0.1:\(a.address.port)"
-        func refusal(_ place: String) -> ListenError? {
+        let index = "127.0.0.1:\(a.address.port)"
+        func rejection(_ index: String) -> ListenError? {
             do {
-                _ = try UDPSocket(on: place)
+                _ = try UDPSocket(on: index)
                 return nil
             } catch {
                 return error
             }
         }
-        guard case .addressInUse(place) = refusal(place) else { throw Unexpected() }
-        guard case .malformed("here") = refusal("here") else { throw Unexpected() }
+        guard case .addressInUse(index) = rejection(index) else { throw Unexpected() }
+        guard case .malformed("here") = rejection("here") else { throw Unexpected() }
     }
 
     private struct Unexpected: Error {}
@@ -96,11 +96,11 @@ import Testing
         #expect(batch.count == 0)
         for parity in 0..<2 {
             var got: [[UInt8]] = []
-            var incoming = IncomingDatagrams(room: 100)
+            var incoming = IncomingDatagrams(maxDatagramBytes: 100)
             var batches = 0
             repeat {
                 if parity == 0 { even.receive(into: &incoming) } else { odd.receive(into: &incoming) }
-                for place in 0..<incoming.count { got.append(Array(incoming[place])) }
+                for index in 0..<incoming.count { got.append(Array(incoming[index])) }
                 batches += 1
             } while incoming.isFull
             #expect(batches == 2)

@@ -104,10 +104,10 @@ import Testing
     }
 
     @Test func `a seed gives one sequence`() {
-        var a = SeededGenerator(seed: 42)
-        var b = SeededGenerator(seed: 42)
+        var a = SeededRandom(seed: 42)
+        var b = SeededRandom(seed: 42)
         for _ in 0..<100 { #expect(a.next() == b.next()) }
-        var c = SeededGenerator(seed: 0)
+        var c = SeededRandom(seed: 0)
         #expect(c.next() == 0xe220_a839_7b1d_cdaf)  // the reference implementation's first output
         for _ in 0..<100 { #expect(c.next(below: 7) < 7) }
     }

@@ -9,17 +9,17 @@ import Testing
             ("1h0m0s", 3_600_000), ("1m30s500ms", 90_500), ("30d", 2_592_000_000), ("1w1d", 691_200_000),
         ] as [(String, Int64)])
     func `durations are parsed`(text: String, milliseconds: Int64) {
-        #expect(Instant.Span(parsing: Array(text.utf8))?.nanoseconds == milliseconds * 1_000_000)
+        #expect(Instant.TimeAmount(parsing: Array(text.utf8))?.nanoseconds == milliseconds * 1_000_000)
     }
 
     @Test(arguments: ["", "h", "1h30", "30m1h", "1m1m", "1M", "1y", "-1s", "1,5s", "1h 30m", "1.2.3s", "1e3"])
     func `ambiguous or malformed durations are refused`(text: String) {
-        #expect(Instant.Span(parsing: Array(text.utf8)) == nil)
+        #expect(Instant.TimeAmount(parsing: Array(text.utf8)) == nil)
     }
 
     @Test func `a duration beyond the clock's range is clamped`() {
         for text in ["18446744073709551615h", "15000w100000d"] {
-            #expect(Instant.Span(parsing: Array(text.utf8))?.nanoseconds == .max)
+            #expect(Instant.TimeAmount(parsing: Array(text.utf8))?.nanoseconds == .max)
         }
     }
 

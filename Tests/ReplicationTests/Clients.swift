@@ -38,7 +38,7 @@ struct ClientRequest {
 
 final class Clients {
     let cluster: Cluster
-    private var generator: SeededGenerator
+    private var generator: SeededRandom
     private(set) var requests: [UInt64: ClientRequest] = [:]
     private var lastToken: UInt64 = 0
     /// The greatest revision that any client has seen, and since when.
@@ -52,11 +52,11 @@ final class Clients {
     var isActive = true
     /// How much staler a node's state may be than it reports: an election timeout, during which a deposed
     /// leader may not know it, plus the message delay.
-    private let currencyTolerance = Instant.Span.milliseconds(1_300)
+    private let stalenessTolerance = Instant.TimeAmount.milliseconds(1_300)
 
     init(_ cluster: Cluster, seed: UInt64) {
         self.cluster = cluster
-        generator = SeededGenerator(seed: seed)
+        generator = SeededRandom(seed: seed)
         cluster.observe = { [unowned self] node, effect in observe(node, effect) }
     }
 
@@ -79,14 +79,16 @@ final class Clients {
     // MARK: Requests
 
     /// Sends requests at about this interval until it is deactivated.
-    func ask(every pause: Instant.Span) {
+    func sendRequests(every pause: Instant.TimeAmount) {
         guard isActive else { return }
-        for _ in 0...generator.next(below: 3) { askSomething() }
-        lookAround()
-        cluster.call(after: generator.next(in: .zero..<(pause * 2))) { [unowned self] in ask(every: pause) }
+        for _ in 0...generator.next(below: 3) { sendRandomRequest() }
+        checkStaleReads()
+        cluster.call(after: generator.next(in: .zero..<(pause * 2))) { [unowned self] in
+            sendRequests(every: pause)
+        }
     }
 
-    private func askSomething() {
+    private func sendRandomRequest() {
         let up = cluster.nodes.filter(\.isUp)
         guard !up.isEmpty else { return }
         let node = up[Int(generator.next(below: UInt64(up.count)))]
@@ -101,11 +103,11 @@ final class Clients {
             kind = .delete(of: victim)
         default: kind = .read
         }
-        let patience = generator.next(below: 8) == 0 ? 50..<300 : 1_500..<4_000
-        ask(
+        let timeout = generator.next(below: 8) == 0 ? 50..<300 : 1_500..<4_000
+        sendRequests(
             kind, of: node,
-            patience: generator.next(
-                in: .milliseconds(patience.lowerBound) ..< .milliseconds(patience.upperBound)))
+            timeout: generator.next(
+                in: .milliseconds(timeout.lowerBound) ..< .milliseconds(timeout.upperBound)))
     }
 
     /// Returns an acknowledged put that no client has tried to delete.
@@ -119,10 +121,10 @@ final class Clients {
     }
 
     @discardableResult
-    func ask(_ kind: ClientRequest.Kind, of node: Node, patience: Instant.Span) -> UInt64 {
+    func sendRequests(_ kind: ClientRequest.Kind, of node: Node, timeout: Instant.TimeAmount) -> UInt64 {
         lastToken += 1
         let token = lastToken
-        let deadline = cluster.now + patience
+        let deadline = cluster.now + timeout
         open += 1
         requests[token] = ClientRequest(
             kind: kind, node: node.id, deadline: deadline, seen: seen, seenCount: seenCount,
@@ -160,14 +162,14 @@ final class Clients {
 
     private func observe(_ node: Node, _ effect: ReplicaEffect) {
         switch effect {
-        case .answered(let token, let id, let outcome):
+        case .applied(let token, let id, let outcome):
             guard let request = take(token, node) else { return }
             #expect(id == RequestID(high: node.id.rawValue, low: token))
             answered(token, request, outcome)
-        case .refused(let token, _, let refusal):
+        case .rejected(let token, _, let rejection):
             guard let request = take(token, node) else { return }
-            end(token, refusal.isDefinite ? .refused : .unknown)
-            if refusal == .unknown {
+            end(token, rejection.isDefinite ? .refused : .unknown)
+            if rejection == .unknown {
                 let isDue = cluster.now >= request.deadline || node.installs > request.installs
                 #expect(isDue, "request \(token) is unknown before its deadline")
             }
@@ -179,7 +181,7 @@ final class Clients {
             #expect(
                 sharedCount(keyspace) >= request.seenCount, "read \(token) on node \(node.id) missed a write")
             see(keyspace.revision)
-        case .readRefused(let token, _):
+        case .readRejected(let token, _):
             guard take(token, node) != nil else { return }
             end(token, .refused)
         case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen, .settled, .changed, .stepped,
@@ -241,7 +243,7 @@ final class Clients {
 
     /// Checks stale reads: a running node's revision never decreases, and its state is as fresh as it
     /// reports.
-    private func lookAround() {
+    private func checkStaleReads() {
         for node in cluster.nodes where node.isUp {
             let revision = node.replica.keyspace.revision
             if let last = stale[node.id], last.incarnation == node.incarnation {
@@ -249,12 +251,12 @@ final class Clients {
             }
             stale[node.id] = (node.incarnation, revision)
             guard let current = node.replica.currentAsOf else { continue }
-            let bound = current.nanoseconds - currencyTolerance.nanoseconds
-            var place = seenAt.count - 1
-            while place >= 0, seenAt[place].time.nanoseconds > bound { place -= 1 }
-            if place >= 0, revision < seenAt[place].revision {
+            let bound = current.nanoseconds - stalenessTolerance.nanoseconds
+            var index = seenAt.count - 1
+            while index >= 0, seenAt[index].time.nanoseconds > bound { index -= 1 }
+            if index >= 0, revision < seenAt[index].revision {
                 Issue.record(
-                    "node \(node.id) is older than it says: \(revision), not \(seenAt[place].revision)")
+                    "node \(node.id) is older than it says: \(revision), not \(seenAt[index].revision)")
             }
         }
     }

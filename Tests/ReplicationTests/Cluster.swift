@@ -42,9 +42,9 @@ final class Cluster {
         var loss: UInt64 = 0  // of 1000
         var duplicates: UInt64 = 0  // of 1000
         /// How many of 1000 lost forwards are eventually reported to their sender.
-        var tellsLoss: UInt64 = 0
-        var delay = Instant.Span.microseconds(500)..<Instant.Span.milliseconds(2)
-        var sync = Instant.Span.microseconds(100)..<Instant.Span.milliseconds(1)
+        var reportedLosses: UInt64 = 0
+        var delay = Instant.TimeAmount.microseconds(500)..<Instant.TimeAmount.milliseconds(2)
+        var sync = Instant.TimeAmount.microseconds(100)..<Instant.TimeAmount.milliseconds(1)
         var fetchFailures: UInt64 = 0  // of 1000
         var checkpointFailures: UInt64 = 0  // of 1000
     }
@@ -68,13 +68,13 @@ final class Cluster {
 
     var faults = Faults()
     /// Whether the log is compacted up to the newest checkpoint, so that nodes need snapshots sooner.
-    var cutsEagerly = false
+    var compactsEagerly = false
     private(set) var now = Instant.zero
     private(set) var nodes: [Node] = []
     let limits: Replica.Limits
     let storeLimits: Store.Limits
     private let tune: (inout Raft.Options) -> Void
-    var generator: SeededGenerator
+    var generator: SeededRandom
     /// Called for each effect, after the turn's last event.
     var observe: (Node, ReplicaEffect) -> Void = { _, _ in }
     /// Called for each message sent.
@@ -89,13 +89,13 @@ final class Cluster {
         _ count: Int, seed: UInt64 = 1, limits: Replica.Limits = Replica.Limits(),
         storeLimits: Store.Limits = Store.Limits(), tune: @escaping (inout Raft.Options) -> Void = { _ in }
     ) {
-        generator = SeededGenerator(seed: seed)
+        generator = SeededRandom(seed: seed)
         self.limits = limits
         self.storeLimits = storeLimits
         self.tune = tune
         let ids = (1...UInt64(count)).map { NodeID($0) }
         for id in ids {
-            var disk = NodeDisk(founding: Configuration(voters: ids), limits: storeLimits)
+            var disk = NodeDisk(bootstrap: Configuration(voters: ids), limits: storeLimits)
             let replica = restore(id, &disk)
             nodes.append(Node(id: id, disk: disk, replica: replica))
         }
@@ -118,14 +118,14 @@ final class Cluster {
             .max { $0.replica.raft.term < $1.replica.raft.term }
     }
 
-    func run(for span: Instant.Span) {
+    func run(for span: Instant.TimeAmount) {
         let end = now + span
         while let next = queue.nextTime, next <= end { runOne() }
         now = end
     }
 
     /// Runs until `condition` holds or `limit` has passed. Returns whether it holds.
-    func run(upTo limit: Instant.Span, until condition: () -> Bool) -> Bool {
+    func run(upTo limit: Instant.TimeAmount, until condition: () -> Bool) -> Bool {
         let end = now + limit
         while !condition() {
             guard let next = queue.nextTime, next <= end else { return false }
@@ -134,7 +134,7 @@ final class Cluster {
         return true
     }
 
-    func call(after span: Instant.Span, _ body: @escaping () -> Void) {
+    func call(after span: Instant.TimeAmount, _ body: @escaping () -> Void) {
         queue.add(.call(body), at: now + span)
     }
 
@@ -281,7 +281,7 @@ final class Cluster {
             queue.add(
                 .fetched(reference, node.id, from: source, incarnation: node.incarnation),
                 at: now + generator.next(in: faults.delay) + generator.next(in: faults.delay))
-        case .answered, .refused, .settled, .changed, .stepped, .replaced, .readable, .readRefused,
+        case .applied, .rejected, .settled, .changed, .stepped, .replaced, .readable, .readRejected,
             .announced, .messageEnded, .frozen,
             .deliver, .traced, .transferEnded, .transition:
             break
@@ -332,7 +332,7 @@ final class Cluster {
     /// The sender may be notified of the loss, possibly long after it has sent other messages.
     private func lose(_ message: PeerMessage, _ from: NodeID, _ to: NodeID, isCertain: Bool) {
         let sender = self[from]
-        guard sender.isUp, chance(faults.tellsLoss) else { return }
+        guard sender.isUp, chance(faults.reportedLosses) else { return }
         var span = generator.next(in: faults.delay)
         if chance(300) { span = generator.next(in: .milliseconds(1)..<(.seconds(2))) }
         if case .forward(let forward) = message {
@@ -352,8 +352,8 @@ final class Cluster {
         node.memory.keep(keyspace, reference)
         // Keep the log for the older checkpoint, unless compaction is eager. Only durable entries can be
         // compacted.
-        let kept = cutsEagerly ? reference.position.index : node.memory.olderCheckpoint
-        var cut = min(kept, node.disk.lastIndex)
+        let retained = compactsEagerly ? reference.position.index : node.memory.olderCheckpoint
+        var cut = min(retained, node.disk.lastIndex)
         for persist in node.unsynced {
             let start = persist.resetTo?.index ?? persist.entries.first?.index.previous ?? cut
             cut = min(cut, start)

@@ -9,7 +9,7 @@ import Testing
 struct HostileTests {
     private static let edges: [UInt64] = [0, 1, 2, 3, 1 << 62, .max - 1, .max]
 
-    private static func body(_ generator: inout SeededGenerator) -> Message.Body {
+    private static func body(_ generator: inout SeededRandom) -> Message.Body {
         func edge() -> UInt64 { edges[Int(generator.next(below: UInt64(edges.count)))] }
         func position() -> LogPosition { LogPosition(index: LogIndex(edge()), term: Term(edge())) }
         func coin() -> Bool { generator.next(below: 2) == 0 }
@@ -42,9 +42,9 @@ struct HostileTests {
 
     @Test(arguments: [UInt64](0..<4))
     func `no message stops a node, whatever its role`(_ seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededRandom(seed: seed)
         for round in 0..<60 {
-            var owner = Owner()
+            var owner = ReplicaHarness()
             switch round % 3 {
             case 0: owner.lead()
             case 1: owner.follow(term: 2)
@@ -57,21 +57,23 @@ struct HostileTests {
                 let body = Self.body(&generator)
                 // A crash-tolerant protocol need not stay safe under a match index beyond the log or a lying
                 // leader. It only must not trap.
-                owner.turn(owner.message(body, from: Owner.peers[round % 2], term: term))
+                owner.turn(owner.message(body, from: ReplicaHarness.peers[round % 2], term: term))
                 owner.now = owner.now + .milliseconds(1)
             }
             let commands: [[UInt8]] = [[], [1], [UInt8](repeating: 255, count: 100)]
             for term in Self.edges {
-                let refusal = ForwardRefusal(term: Term(term), reason: .notLeader, requests: [.none])
+                let rejection = ForwardRejection(term: Term(term), reason: .notLeader, requests: [.none])
                 owner.turn(
                     .received(.forward(Forward(term: Term(term), commands: commands)), from: NodeID(2)),
                     .received(
                         .forward(
                             Forward(
                                 term: Term(term), commands: commands,
-                                traces: [-1, 0, 2, 3, .max].map { .init(place: $0, trace: Owner.trace(1)) })),
+                                traces: [-1, 0, 2, 3, .max].map {
+                                    .init(index: $0, trace: ReplicaHarness.trace(1))
+                                })),
                         from: NodeID(2)),
-                    .received(.forwardRefused(refusal), from: NodeID(2)),
+                    .received(.forwardRejected(rejection), from: NodeID(2)),
                     .received(.transfer(to: NodeID(term)), from: NodeID(2)), .undelivered([.none]),
                     .peerUnreachable(NodeID(term)), .peerDisconnected(NodeID(term)))
             }
@@ -79,7 +81,7 @@ struct HostileTests {
     }
 
     @Test func `a forwarded command that is none is refused by the store, not by the log`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         var broken = owner.command(5)
         broken[25] = 200

@@ -8,14 +8,15 @@ struct LongChangeTests {
     @Test func `what a turn has to say leaves before a command that changes many keys`() {
         var limits = Replica.Limits()
         limits.changesPerTurn = 2
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.lead()
         owner.turn(owner.put(1, "a"), owner.put(2, "b"), owner.put(3, "c"))
         #expect(owner.commit().answered == [1, 2, 3])
         owner.turn(
             .write(
                 Write(
-                    token: 4, requestID: Owner.request(4), operation: .deleteRange(.all), deadline: .never)),
+                    token: 4, requestID: ReplicaHarness.request(4), operation: .deleteRange(.all),
+                    deadline: .never)),
             owner.put(5, "d"))
         #expect(owner.commit().answered.isEmpty)
         #expect(owner.replica.keyspace.count == 3)
@@ -26,17 +27,18 @@ struct LongChangeTests {
 
     @Test func `deleted keys are put into history a few in a turn, and others are answered meanwhile`() {
         var store = Store.Limits()
-        store.deletionsAtOnce = 2
+        store.deletionBatchSize = 2
         var limits = Replica.Limits()
         limits.changesPerTurn = 2
-        var owner = Owner(limits: limits, store: store)
+        var owner = ReplicaHarness(limits: limits, store: store)
         owner.lead()
         owner.turn((1...300).map { owner.put($0, "key \($0)") })
         #expect(owner.commit().answered == Array(1...300))
         owner.turn(
             .write(
                 Write(
-                    token: 301, requestID: Owner.request(301), operation: .deleteRange(.all), deadline: .never
+                    token: 301, requestID: ReplicaHarness.request(301), operation: .deleteRange(.all),
+                    deadline: .never
                 ))
         )
         _ = owner.commit()
@@ -45,7 +47,7 @@ struct LongChangeTests {
         owner.turn(owner.put(302, "key 1"))
         #expect(owner.commit().answered == [302])
         #expect(!owner.replica.keyspace.isHistoryComplete)
-        _ = owner.wait(limits.historyPause * 10)
+        _ = owner.wait(limits.historyInterval * 10)
         #expect(owner.replica.keyspace.isHistoryComplete)
         let changes = owner.replica.keyspace.history(of: Array("key 1".utf8)).changes
         #expect(changes.map(\.isDelete) == [false, true, false])

@@ -7,13 +7,13 @@ import Store
 struct Nemesis {
     let cluster: Cluster
     let clients: Clients
-    private var generator: SeededGenerator
+    private var generator: SeededRandom
     private let crashes, partitions, transfers, rumours, fullDisks: Bool
 
     init(_ cluster: Cluster, _ clients: Clients, seed: UInt64) {
         self.cluster = cluster
         self.clients = clients
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededRandom(seed: seed)
         func coin() -> Bool { generator.next(below: 2) == 0 }
         crashes = coin()
         partitions = coin()
@@ -22,11 +22,11 @@ struct Nemesis {
         fullDisks = generator.next(below: 4) == 0
         if coin() { cluster.faults.loss = generator.next(below: 200) }
         if coin() { cluster.faults.duplicates = generator.next(below: 300) }
-        if coin() { cluster.faults.tellsLoss = 200 + generator.next(below: 800) }
+        if coin() { cluster.faults.reportedLosses = 200 + generator.next(below: 800) }
         if coin() { cluster.faults.delay = .microseconds(100) ..< .milliseconds(60) }
         if coin() { cluster.faults.sync = .microseconds(100) ..< .milliseconds(40) }
         if coin() { (cluster.faults.fetchFailures, cluster.faults.checkpointFailures) = (200, 200) }
-        cluster.cutsEagerly = coin()
+        cluster.compactsEagerly = coin()
         for node in cluster.nodes where coin() {
             node.wallSkew = Int64(generator.next(below: 7_200_000)) - 3_600_000
         }
@@ -44,8 +44,8 @@ struct Nemesis {
         if partitions { cutOrHeal() }
         if transfers, chance(200) {
             let target = chance(300) ? nil : anyNode().id
-            let asked = chance(200) ? anyNode() : (cluster.leader ?? anyNode())
-            cluster.post(.transferLeadership(to: target), to: asked.id)
+            let request = chance(200) ? anyNode() : (cluster.leader ?? anyNode())
+            cluster.post(.transferLeadership(to: target), to: request.id)
         }
         if rumours, chance(200) {
             let (a, b) = (anyNode(), anyNode())

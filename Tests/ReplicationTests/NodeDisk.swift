@@ -13,9 +13,9 @@ struct NodeDisk {
     var checkpoint: (keyspace: Keyspace, reference: SnapshotReference)
     var olderCheckpoint = LogIndex.zero
 
-    init(founding: Configuration, limits: Store.Limits) {
+    init(bootstrap: Configuration, limits: Store.Limits) {
         checkpoint = (
-            Keyspace(limits: limits), SnapshotReference(position: .origin, configuration: founding)
+            Keyspace(limits: limits), SnapshotReference(position: .origin, configuration: bootstrap)
         )
     }
 
@@ -85,13 +85,13 @@ struct NodeDisk {
         state.commit = max(state.commit, position.index)
         var (keyspace, configuration) = (checkpoint.keyspace, checkpoint.reference.configuration)
         var log = LogTerms(after: base)
-        var configurations: [PlacedConfiguration] = []
+        var configurations: [IndexedConfiguration] = []
         var bytes = 0
         for entry in entries {
             log.append(term: entry.term)
             let decoded = entry.kind == .configuration ? try? Configuration(decoding: entry.payload) : nil
             if let decoded {
-                configurations.append(PlacedConfiguration(index: entry.index, configuration: decoded))
+                configurations.append(IndexedConfiguration(index: entry.index, configuration: decoded))
             }
             guard entry.index > position.index else { continue }
             bytes += entry.payload.count

@@ -17,7 +17,7 @@ struct RandomTests {
         return first..<end
     }()
 
-    private func makeCluster(_ generator: inout SeededGenerator) -> Cluster {
+    private func makeCluster(_ generator: inout SeededRandom) -> Cluster {
         var limits = Replica.Limits()
         var store = Store.Limits()
         (store.minimumRevisions, store.maximumRevisions, store.stepsPerCommand) = (5, 40, 2)
@@ -42,11 +42,11 @@ struct RandomTests {
 
     @Test(arguments: seeds)
     func `whatever goes wrong, answers are true and nothing happens twice`(_ seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededRandom(seed: seed)
         let cluster = makeCluster(&generator)
         let clients = Clients(cluster, seed: generator.next())
         var nemesis = Nemesis(cluster, clients, seed: generator.next())
-        clients.ask(every: .milliseconds(8))
+        clients.sendRequests(every: .milliseconds(8))
         for _ in 0..<30 {
             cluster.run(for: .milliseconds(150))
             nemesis.strike()
@@ -64,8 +64,8 @@ struct RandomTests {
         expectAgreement(cluster)
         var last: [UInt64] = []
         for node in cluster.nodes {
-            last.append(clients.ask(.put, of: node, patience: .seconds(5)))
-            last.append(clients.ask(.read, of: node, patience: .seconds(5)))
+            last.append(clients.sendRequests(.put, of: node, timeout: .seconds(5)))
+            last.append(clients.sendRequests(.read, of: node, timeout: .seconds(5)))
         }
         #expect(cluster.run(upTo: .seconds(6)) { clients.open == 0 }, "there is no progress after healing")
         for token in last {

@@ -6,14 +6,16 @@ import Testing
 @testable import Replication
 
 struct CurrencyTests {
-    private func heartbeat(_ owner: Owner, _ commit: UInt64, leaderCommit: UInt64? = nil) -> ReplicaEvent {
+    private func heartbeat(_ owner: ReplicaHarness, _ commit: UInt64, leaderCommit: UInt64? = nil)
+        -> ReplicaEvent
+    {
         let heartbeat = Heartbeat(
             commit: LogIndex(commit), round: 0, leaderCommit: LogIndex(leaderCommit ?? commit))
         return owner.message(.heartbeat(heartbeat), from: NodeID(2))
     }
 
     @Test func `a node is current when it hears its leader and has applied what that has committed`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         #expect(owner.replica.currentAsOf == nil, "how old the copy on disk is, nobody knows")
         owner.follow()
         #expect(owner.replica.currentAsOf == owner.now)
@@ -26,7 +28,7 @@ struct CurrencyTests {
     }
 
     @Test func `a heartbeat of a leader that has committed more does not make a node current`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
         _ = owner.wait(.milliseconds(100))
@@ -38,7 +40,7 @@ struct CurrencyTests {
     }
 
     @Test func `an old heartbeat does not make a node current that has heard of more`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
         _ = owner.wait(.milliseconds(100))
@@ -51,7 +53,7 @@ struct CurrencyTests {
     }
 
     @Test func `a node that needs a snapshot is not current before it has it`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
         _ = owner.wait(.milliseconds(100))
@@ -65,7 +67,7 @@ struct CurrencyTests {
     }
 
     @Test func `a new leader is current only when it has committed in its term`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
         owner.turn(owner.append([owner.command(1)], from: NodeID(2), term: Term(1), commit: LogIndex(1)))
@@ -87,7 +89,7 @@ struct CurrencyTests {
     }
 
     @Test func `a follower of a new leader is current only when that has committed in its term`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
         owner.turn(owner.append([owner.command(1)], from: NodeID(2), term: Term(1), commit: LogIndex(1)))
@@ -100,7 +102,7 @@ struct CurrencyTests {
     }
 
     @Test func `another node than the leader does not make a node current`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow(term: 5)
         let heard = owner.now
         _ = owner.wait(.milliseconds(100))
@@ -117,12 +119,12 @@ private func snapshot(through count: UInt64, term: UInt64) -> (Keyspace, Snapsho
     keyspace.skip(index: LogIndex(1), term: Term(1))
     for index in 2...count {
         let command = Command(
-            requestID: Owner.request(100 + index), time: WallTime(milliseconds: 1),
-            operation: Owner.operation("key"))
+            requestID: ReplicaHarness.request(100 + index), time: WallTime(milliseconds: 1),
+            operation: ReplicaHarness.operation("key"))
         _ = keyspace.apply(command, index: LogIndex(index), term: Term(index == count ? term : 1))
     }
     let position = LogPosition(index: LogIndex(count), term: Term(term))
-    return (keyspace, SnapshotReference(position: position, configuration: Owner.members))
+    return (keyspace, SnapshotReference(position: position, configuration: ReplicaHarness.members))
 }
 
 struct CheckpointTests {
@@ -132,14 +134,14 @@ struct CheckpointTests {
         return limits
     }()
 
-    private func write(_ owner: inout Owner, bytes: Int) -> [ReplicaEffect] {
+    private func write(_ owner: inout ReplicaHarness, bytes: Int) -> [ReplicaEffect] {
         let effects = owner.turn(owner.put(1, "key", [UInt8](repeating: 1, count: bytes)))
         return effects + owner.commit()
     }
 
     @Test func `a checkpoint is due when the log has outgrown the limit and the data, one at a time`() throws
     {
-        var owner = Owner(limits: small)
+        var owner = ReplicaHarness(limits: small)
         owner.lead()
         #expect(write(&owner, bytes: 300).checkpoints.isEmpty)
         #expect(write(&owner, bytes: 300).checkpoints.isEmpty)
@@ -152,7 +154,7 @@ struct CheckpointTests {
     }
 
     @Test func `more data waits for more log`() {
-        var owner = Owner(limits: small)
+        var owner = ReplicaHarness(limits: small)
         owner.lead()
         let effects = owner.turn(
             owner.put(1, "a", [UInt8](repeating: 1, count: 5_000)),
@@ -165,7 +167,7 @@ struct CheckpointTests {
     }
 
     @Test func `a checkpoint that failed is tried again later`() {
-        var owner = Owner(limits: small)
+        var owner = ReplicaHarness(limits: small)
         owner.lead()
         #expect(write(&owner, bytes: 1_200).checkpoints.count == 1)
         owner.turn(.checkpointFailed)
@@ -174,10 +176,10 @@ struct CheckpointTests {
     }
 
     @Test func `nothing is written twice while nothing is committed`() {
-        var owner = Owner(limits: small)
+        var owner = ReplicaHarness(limits: small)
         owner.follow()
         let reference = SnapshotReference(
-            position: LogPosition(index: LogIndex(1), term: Term(1)), configuration: Owner.members)
+            position: LogPosition(index: LogIndex(1), term: Term(1)), configuration: ReplicaHarness.members)
         owner.turn(.checkpointWritten(reference, firstIndex: LogIndex(1)))
         let large = owner.command(1, "key", [UInt8](repeating: 1, count: 2_000))
         let append = owner.append([large], from: NodeID(2), term: Term(1), commit: LogIndex(1))
@@ -187,14 +189,14 @@ struct CheckpointTests {
     }
 
     @Test func `a checkpoint that comes late does not replace a newer snapshot`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let (keyspace, reference) = snapshot(through: 40, term: 1)
         owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
         owner.turn(.snapshotLoaded(keyspace, reference))
         #expect(owner.replica.checkpoint == reference)
         let old = SnapshotReference(
-            position: LogPosition(index: LogIndex(1), term: Term(1)), configuration: Owner.members)
+            position: LogPosition(index: LogIndex(1), term: Term(1)), configuration: ReplicaHarness.members)
         owner.turn(.checkpointWritten(old, firstIndex: LogIndex(1)))
         #expect(owner.replica.checkpoint == reference)
         #expect(owner.replica.raft.snapshot == reference)
@@ -203,11 +205,11 @@ struct CheckpointTests {
 
 struct SnapshotTests {
     @Test func `a snapshot takes the state's place, and the log goes on after it`() throws {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
-        let question = try #require(owner.turn(owner.read(1)).questions.first)
+        let request = try #require(owner.turn(owner.read(1)).readIndexRequests.first)
         owner.turn(
-            owner.message(.readIndexResponse(token: question, index: LogIndex(40)), from: NodeID(2)))
+            owner.message(.readIndexResponse(token: request, index: LogIndex(40)), from: NodeID(2)))
         let (keyspace, reference) = snapshot(through: 40, term: 1)
         let fetches = owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
         guard case .fetchSnapshot(reference, from: NodeID(2)) = fetches.first else {
@@ -223,7 +225,7 @@ struct SnapshotTests {
     }
 
     @Test func `a snapshot that comes too late changes nothing`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.append([owner.command(1), owner.command(2)], from: NodeID(2), term: Term(1)))
         let digest = owner.replica.keyspace.digest
@@ -233,28 +235,28 @@ struct SnapshotTests {
     }
 
     @Test func `what was forwarded may be in a snapshot, so its outcome is unknown`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
         let (keyspace, reference) = snapshot(through: 40, term: 1)
         owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
-        #expect(owner.turn(.snapshotLoaded(keyspace, reference)).refused == [1: .unknown])
+        #expect(owner.turn(.snapshotLoaded(keyspace, reference)).rejected == [1: .unknown])
         #expect(owner.replica.isIdle)
     }
 
     @Test func `what was forwarded in a later term than a snapshot's last entry is not in it`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow(term: 5)
         owner.turn(owner.put(1))
         // This node's log shares nothing with the leader's: its first entry is from another history.
         let (keyspace, reference) = snapshot(through: 40, term: 3)
         var effects = owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2), term: Term(5)))
         effects += owner.turn(.snapshotLoaded(keyspace, reference))
-        #expect(effects.refused.isEmpty)
+        #expect(effects.rejected.isEmpty)
     }
 
     @Test func `entries beyond a snapshot that the log holds already are still applied`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let (keyspace, reference) = snapshot(through: 4, term: 1)
         owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
@@ -270,7 +272,7 @@ struct SnapshotTests {
     @Test func `a snapshot may overtake what is committed but not yet applied`() {
         var limits = Replica.Limits()
         limits.appliesPerTurn = 1
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.follow()
         let (keyspace, reference) = snapshot(through: 4, term: 1)
         owner.turn(owner.message(.installSnapshot(reference), from: NodeID(2)))
@@ -287,7 +289,7 @@ struct TurnTests {
     @Test func `a long stretch of entries is applied in pieces, without a pause between`() {
         var limits = Replica.Limits()
         limits.appliesPerTurn = 3
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.follow()
         let commands = (1...8).map { owner.command(UInt64($0)) }
         owner.turn(owner.append(commands, from: NodeID(2), term: Term(1)))
@@ -299,7 +301,7 @@ struct TurnTests {
     }
 
     @Test func `entries are sent as far as the core asked, however small they are`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let value = [UInt8](repeating: 1, count: 200)
         let effects = owner.turn((1...6_000).map { owner.put($0, "key", value) })
@@ -318,16 +320,16 @@ struct TurnTests {
     @Test func `what is no longer in memory is read from the log on disk`() {
         var limits = Replica.Limits()
         limits.entryCacheBytes = 0
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.lead()
         for token in 1...3 {
             owner.turn(owner.put(UInt64(token)))
             owner.commit()
         }
         // Node 3 has nothing of the log.
-        let answer = AppendResponse(
+        let response = AppendResponse(
             previous: .origin, outcome: .rejected(hint: .origin, last: .zero))
-        owner.turn(owner.message(.appendResponse(answer), from: NodeID(3)))
+        owner.turn(owner.message(.appendResponse(response), from: NodeID(3)))
         let effects = owner.turn(owner.acknowledgement(of: LogIndex(1), from: NodeID(3)))
         let reads = effects.compactMap { effect -> Replicate? in
             if case .readLog(let replicate) = effect { replicate } else { nil }
@@ -337,9 +339,9 @@ struct TurnTests {
     }
 
     @Test func `what another node says in somebody else's name is not heard`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
-        let message = Message(from: NodeID(2), to: Owner.id, term: Term(9), body: .timeoutNow)
+        let message = Message(from: NodeID(2), to: ReplicaHarness.id, term: Term(9), body: .timeoutNow)
         owner.turn(.received(.consensus(message), from: NodeID(3)))
         let other = Message(from: NodeID(3), to: NodeID(2), term: Term(9), body: .timeoutNow)
         owner.turn(.received(.consensus(other), from: NodeID(3)))
@@ -347,10 +349,11 @@ struct TurnTests {
     }
 
     @Test func `notes and requests for a transfer come through`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
-        let note = Note(sender: "a", recipient: "b", channel: "c", id: Owner.request(1), body: [1])
-        let effects = owner.turn(.received(.note(note), from: NodeID(2)))
+        let note = InboxMessage(
+            sender: "a", recipient: "b", channel: "c", id: ReplicaHarness.request(1), body: [1])
+        let effects = owner.turn(.received(.inbox(note), from: NodeID(2)))
         guard case .deliver(note) = effects.first else {
             Issue.record("not delivered: \(effects)")
             return

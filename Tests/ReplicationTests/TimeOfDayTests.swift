@@ -10,36 +10,36 @@ struct TimeOfDayTests {
     private static let hours: Int64 = 7_200_000
 
     /// Adds a task that starts at this wall-clock time, in milliseconds.
-    private func add(_ owner: inout Owner, at time: Int64, token: UInt64 = 1) {
+    private func add(_ owner: inout ReplicaHarness, at time: Int64, token: UInt64 = 1) {
         var task = NewTask(kind: "noon")
         task.start = .at(WallTime(milliseconds: time))
         owner.turn(
             .write(
                 Write(
-                    token: token, requestID: Owner.request(token), operation: .act(AddTask(task)),
+                    token: token, requestID: ReplicaHarness.request(token), operation: .act(AddTask(task)),
                     deadline: owner.now + .seconds(10))))
         owner.settle()
     }
 
     /// Advances both clocks in steps of 100 ms.
-    private func live(_ owner: inout Owner, milliseconds: Int) {
+    private func live(_ owner: inout ReplicaHarness, milliseconds: Int) {
         for _ in 0..<milliseconds / 100 {
             owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 100)
             _ = owner.live(.milliseconds(100))
         }
     }
 
-    private func states(_ owner: Owner) -> [TaskState] {
+    private func states(_ owner: ReplicaHarness) -> [TaskState] {
         owner.replica.keyspace.tasks(limit: 9).tasks.map(\.state)
     }
 
     @Test func `a task is due at its time, however long all nodes were down before`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         add(&owner, at: owner.wall.milliseconds + 18_000)
         live(&owner, milliseconds: 2_000)
         // The node was down for 12 s, which its timers did not measure.
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 12_000)
-        owner.replica.measureTimers(at: owner.now)
+        owner.replica.restartTimers(at: owner.now)
         live(&owner, milliseconds: 3_800)
         #expect(states(owner) == [.waiting])
         live(&owner, milliseconds: 300)
@@ -47,19 +47,19 @@ struct TimeOfDayTests {
     }
 
     @Test func `a schedule is due at its time, however long all nodes were down before`() throws {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         // 16 s before a minute.
         owner.wall = WallTime(milliseconds: 1_800_000_044_000)
         let plan = SchedulePlan(try Cron("* * * * *"), NewTask(kind: "tick"))
         owner.turn(
             .write(
                 Write(
-                    token: 1, requestID: Owner.request(1),
+                    token: 1, requestID: ReplicaHarness.request(1),
                     operation: .act(PutSchedule("each", plan)), deadline: owner.now + .seconds(9))
             ))
         owner.settle()
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 12_000)
-        owner.replica.measureTimers(at: owner.now)
+        owner.replica.restartTimers(at: owner.now)
         live(&owner, milliseconds: 3_800)
         #expect(states(owner).isEmpty)
         live(&owner, milliseconds: 300)
@@ -67,7 +67,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `beside an earlier release the log's time waits for the clock`() {
-        var owner = Owner.alone(level: .first)
+        var owner = ReplicaHarness.alone(level: .first)
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
         owner.turn(owner.put(7))
@@ -79,7 +79,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `a clock that is set right takes the log's time with it, before the next write`() throws {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
         owner.turn(owner.put(7))
@@ -93,7 +93,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `a clock that may have begun anew is not followed at once, and an impossible one never`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.turn(owner.put(7))
         owner.settle()
         let time = owner.wall.milliseconds
@@ -115,7 +115,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `a task that was added while the clock was ahead still waits for its time`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
         add(&owner, at: start + Self.hours + 5_000)
@@ -128,7 +128,7 @@ struct TimeOfDayTests {
     }
 
     @Test func `with nodes of the first release time is not turned back, and tasks come in time`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
@@ -139,7 +139,8 @@ struct TimeOfDayTests {
         task.start = .at(WallTime(milliseconds: start + 600_000))
         let operation = Store.Operation.act(AddTask(task))
         let write = Write(
-            token: 8, requestID: Owner.request(8), operation: operation, deadline: owner.now + .seconds(10))
+            token: 8, requestID: ReplicaHarness.request(8), operation: operation,
+            deadline: owner.now + .seconds(10))
         let effects = owner.turn(.write(write))
         owner.commit()
         #expect(effects.timerCommands.isEmpty)

@@ -10,10 +10,10 @@ struct TimeQueue<Item> {
     mutating func add(_ item: Item, at time: Instant) {
         added += 1
         slots.append((time, added, item))
-        var place = slots.count - 1
-        while place > 0, isBefore(place, (place - 1) / 2) {
-            slots.swapAt(place, (place - 1) / 2)
-            place = (place - 1) / 2
+        var index = slots.count - 1
+        while index > 0, isBefore(index, (index - 1) / 2) {
+            slots.swapAt(index, (index - 1) / 2)
+            index = (index - 1) / 2
         }
     }
 
@@ -21,15 +21,16 @@ struct TimeQueue<Item> {
         guard let first = slots.first, let last = slots.popLast() else { return nil }
         guard !slots.isEmpty else { return (first.time, first.item) }
         slots[0] = last
-        var place = 0
+        var index = 0
         while true {
-            var least = place
-            for child in [2 * place + 1, 2 * place + 2] where child < slots.count && isBefore(child, least) {
-                least = child
+            var minimum = index
+            for child in [2 * index + 1, 2 * index + 2] where child < slots.count && isBefore(child, minimum)
+            {
+                minimum = child
             }
-            if least == place { return (first.time, first.item) }
-            slots.swapAt(place, least)
-            place = least
+            if minimum == index { return (first.time, first.item) }
+            slots.swapAt(index, minimum)
+            index = minimum
         }
     }
 

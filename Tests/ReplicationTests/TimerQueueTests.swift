@@ -62,16 +62,16 @@ struct TimerQueueTests {
     func `what is left is told after a fifth of the time, at most once a second and once a minute at least`()
     {
         var queue = queue([900, 3_000, 30_000, 3_600_000])
-        #expect(queue.nextNote() == at(1_000))
-        let first = queue.takeNotes(at: at(1_000), limit: 9)
+        #expect(queue.nextRecording() == at(1_000))
+        let first = queue.takeRecordings(at: at(1_000), limit: 9)
         #expect(first.map(\.number) == [1] && first.first?.left == .milliseconds(2_000))
-        let second = queue.takeNotes(at: at(6_500), limit: 9)
+        let second = queue.takeRecordings(at: at(6_500), limit: 9)
         #expect(second.map(\.number) == [2] && second.first?.left == .milliseconds(23_500))
-        #expect(queue.nextNote() == at(12_500))
+        #expect(queue.nextRecording() == at(12_500))
         queue.disarm(2)
-        #expect(queue.nextNote() == at(60_000))
-        #expect(queue.takeNotes(at: at(60_000), limit: 9).map(\.number) == [3])
-        #expect(queue.nextNote() == at(120_000))
+        #expect(queue.nextRecording() == at(60_000))
+        #expect(queue.takeRecordings(at: at(60_000), limit: 9).map(\.number) == [3])
+        #expect(queue.nextRecording() == at(120_000))
     }
 
     @Test func `what was prolonged or disarmed leaves nothing behind for ever`() {
@@ -82,12 +82,12 @@ struct TimerQueueTests {
         }
         #expect(queue.count == 10)
         #expect(queue.entryCount < 2_000)
-        #expect(queue.nextDue() == at(10_000) && queue.nextNote() == at(2_000))
+        #expect(queue.nextDue() == at(10_000) && queue.nextRecording() == at(2_000))
         #expect(Set(queue.takeDue(at: at(10_000), limit: 99, retryAt: .never)) == Set(19_990..<20_000))
     }
 
     @Test(arguments: 1...6) func `the queue agrees with a list`(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         var queue = TimerQueue()
         var list: [UInt64: Instant] = [:]
         var (now, next) = (start, UInt64(0))
@@ -110,7 +110,7 @@ struct TimerQueueTests {
                 queue.shorten(chosen, to: later)
                 if let old = list[chosen] { list[chosen] = min(old, later) }
             case 5:
-                _ = queue.takeNotes(at: now, limit: 3)
+                _ = queue.takeRecordings(at: now, limit: 3)
             default:
                 now = now + .milliseconds(Int(random.next(below: 400)))
                 let taken = queue.takeDue(at: now, limit: 5, retryAt: now + .seconds(1))

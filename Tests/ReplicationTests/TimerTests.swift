@@ -20,14 +20,14 @@ extension [ReplicaEffect] {
         timerCommands.compactMap { if case .fire(_, let numbers) = $0 { numbers } else { nil } }
     }
     /// The recorded remaining times, command by command.
-    var notes: [[TimerCommand.TimeLeft]] {
+    var notes: [[TimerCommand.RemainingTime]] {
         timerCommands.compactMap { if case .elapsed(_, let left) = $0 { left } else { nil } }
     }
 }
 
 struct LeaderTimerTests {
     @Test func `a timer fires when its time is over and not before`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 3)
         let timer = owner.replica.keyspace.lease("a")?.timer ?? 0
         let end = owner.now + .seconds(3)
@@ -40,7 +40,7 @@ struct LeaderTimerTests {
     }
 
     @Test func `the leader's wall clock decides nothing`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 86_400_000)
         #expect(owner.live(.seconds(9)).firings.isEmpty)
@@ -50,7 +50,7 @@ struct LeaderTimerTests {
 
     @Test
     func `a renewal that comes into the log before the firing wins, one that comes after it is refused`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.grant("early", seconds: 3)
         owner.grant("late", seconds: 3)
         owner.now = owner.now + .milliseconds(2_999)
@@ -60,17 +60,17 @@ struct LeaderTimerTests {
         #expect(owner.turn(.timeout).firings.count == 1)
         owner.turn(owner.lease(2, RenewLease(id: "late", timeToLive: nil)))
         let outcomes = owner.settle().compactMap { effect -> Outcome? in
-            if case .answered(_, _, let outcome) = effect { outcome } else { nil }
+            if case .applied(_, _, let outcome) = effect { outcome } else { nil }
         }
         #expect(owner.replica.keyspace.leases(limit: 9).map(\.id) == ["early"])
-        #expect(outcomes.last == .refused(.coordination(.leaseNotFound("late"))))
+        #expect(outcomes.last == .rejected(.coordination(.leaseNotFound("late"))))
         #expect(owner.live(.milliseconds(2_999)).firings.isEmpty)
         #expect(owner.live(.milliseconds(1)).firings.count == 1)
         #expect(owner.replica.keyspace.coordination.timerCount == 0)
     }
 
     @Test func `one firing at a time is under way, and it is repeated if it was not applied`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 2)
         owner.now = owner.now + .milliseconds(100)
         owner.grant("b", seconds: 2)
@@ -88,7 +88,7 @@ struct LeaderTimerTests {
     }
 
     @Test func `what is left is recorded, at most once a second`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         for number in 0..<40 {
             owner.grant("l\(number)", seconds: 30)
             _ = owner.live(.milliseconds(77))
@@ -105,16 +105,16 @@ struct LeaderTimerTests {
         #expect(times.count > 5)
         for (a, b) in zip(times, times.dropFirst()) { #expect(b - a >= .milliseconds(990)) }
         // Of 30 seconds, about 23 have gone.
-        var most: Int64 = 0
+        var limit: Int64 = 0
         owner.replica.keyspace.coordination.forEachTimer { _, duration, left in
-            most = max(most, left)
+            limit = max(limit, left)
             #expect(duration == 30_000)
         }
-        #expect(most < 30_000 - 20_000 + 7_100)
+        #expect(limit < 30_000 - 20_000 + 7_100)
     }
 
     @Test func `what is left of many timers is recorded in small steps with pauses between them`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         let events = (0..<1_000).map { owner.lease(UInt64($0), owner.grantCommand("l\($0)", 30)) }
         owner.turn(events)
         owner.settle()
@@ -123,17 +123,17 @@ struct LeaderTimerTests {
             for left in owner.live(.milliseconds(10)).notes { notes.append((owner.now, left.map(\.number))) }
         }
         let limits = owner.replica.limits
-        #expect(notes.allSatisfy { $0.numbers.count <= limits.timersPerNote })
+        #expect(notes.allSatisfy { $0.numbers.count <= limits.timersPerRecording })
         #expect(
             Set(notes.flatMap { $0.numbers }).count == 1_000 && notes.flatMap { $0.numbers }.count == 1_000)
         for (a, b) in zip(notes, notes.dropFirst()) {
-            #expect(b.at - a.at >= limits.notePause - .milliseconds(10))
+            #expect(b.at - a.at >= limits.recordingInterval - .milliseconds(10))
         }
         #expect(notes.count == 8 && (notes.last?.at ?? .never) - notes[0].at < .milliseconds(400))
     }
 
     @Test func `what is recorded is never less than what is left`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)
         let end = owner.now + .seconds(10)
         var count = 0
@@ -148,7 +148,7 @@ struct LeaderTimerTests {
     }
 
     @Test func `ten thousand leases that end at once go in small batches, and writes go on between them`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         let events = (0..<10_000).map { owner.lease(UInt64($0), owner.grantCommand("l\($0)", 60)) }
         owner.turn(events)
         owner.settle()
@@ -167,7 +167,7 @@ struct LeaderTimerTests {
     }
 
     @Test func `without leases nothing wakes a node, and a follower is never woken by them`() {
-        var owner = Owner.alone()
+        var owner = ReplicaHarness.alone()
         #expect(owner.replica.deadline == owner.replica.raft.deadline)
         owner.grant("a", seconds: 1)
         #expect(owner.replica.deadline < owner.now + .seconds(2))
@@ -175,10 +175,10 @@ struct LeaderTimerTests {
         owner.settle()
         #expect(owner.replica.deadline == owner.replica.raft.deadline)
 
-        var follower = Owner()
+        var follower = ReplicaHarness()
         follower.follow()
         let grant = Command(
-            requestID: Owner.request(1), time: follower.wall,
+            requestID: ReplicaHarness.request(1), time: follower.wall,
             operation: .act(follower.grantCommand("a", 1)))
         follower.turn(follower.append([grant.encode()], from: NodeID(2), term: Term(1)))
         #expect(follower.replica.keyspace.lease("a") != nil && follower.replica.timers.count == 1)
@@ -186,13 +186,13 @@ struct LeaderTimerTests {
     }
 
     @Test func `a leader whose first entry is not applied yet fires nothing`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         let grant = Command(
-            requestID: Owner.request(1), time: owner.wall,
+            requestID: ReplicaHarness.request(1), time: owner.wall,
             operation: .act(owner.grantCommand("a", 1)))
         let renewal = Command(
-            requestID: Owner.request(2), time: owner.wall,
+            requestID: ReplicaHarness.request(2), time: owner.wall,
             operation: .act(RenewLease(id: "a", timeToLive: nil)))
         owner.turn(owner.append([grant.encode()], from: NodeID(2), term: Term(1)))
         // The renewal is in the log, but this node does not know that it is committed.
@@ -247,13 +247,13 @@ struct ClusterTimerTests {
 
         /// Grants a lease and waits until the leader has applied it.
         func grant(_ id: String, seconds: Int) {
-            submit(.act(GrantLease(LeaseTerms(id: id, timeToLive: Int64(seconds) * 1_000))))
+            submit(.act(GrantLease(LeaseSettings(id: id, timeToLive: Int64(seconds) * 1_000))))
             let isGranted = cluster.run(upTo: .seconds(5)) { self.leader.replica.keyspace.lease(id) != nil }
             #expect(isGranted)
         }
 
         /// Returns when the lease has ended on some running node.
-        func awaitEnd(of id: String, upTo limit: Instant.Span) -> Instant? {
+        func awaitEnd(of id: String, upTo limit: Instant.TimeAmount) -> Instant? {
             let hasEnded = cluster.run(upTo: limit) {
                 cluster.nodes.contains {
                     $0.isUp && $0.replica.keyspace.lease(id) == nil
@@ -263,8 +263,8 @@ struct ClusterTimerTests {
             return hasEnded ? cluster.now : nil
         }
 
-        func remaining(of id: String, on node: Node) -> Instant.Span? {
-            var found: Instant.Span?
+        func remaining(of id: String, on node: Node) -> Instant.TimeAmount? {
+            var found: Instant.TimeAmount?
             let timer = node.replica.keyspace.lease(id)?.timer
             node.replica.keyspace.coordination.forEachTimer { number, _, left in
                 if number == timer { found = .milliseconds(Int(left)) }
@@ -336,7 +336,7 @@ struct ClusterTimerTests {
             .write(
                 Write(
                     token: 900, requestID: RequestID(high: 8, low: 1),
-                    operation: .act(GrantLease(LeaseTerms(id: "a", timeToLive: 60_000))),
+                    operation: .act(GrantLease(LeaseSettings(id: "a", timeToLive: 60_000))),
                     deadline: fixture.cluster.now + .seconds(60))),
             to: leader.id)
         fixture.cluster.run(for: .seconds(1))
@@ -409,7 +409,7 @@ struct ClusterTimerTests {
         var limits = Replica.Limits()
         limits.checkpointLogBytes = 2_000
         let fixture = Fixture(limits: limits)
-        fixture.cluster.cutsEagerly = true
+        fixture.cluster.compactsEagerly = true
         let late = try #require(fixture.cluster.nodes.first { $0 !== fixture.leader })
         fixture.cluster.isolate(late.id)
         fixture.grant("a", seconds: 30)

@@ -7,7 +7,7 @@ import Testing
 
 struct LeaderWriteTests {
     @Test func `a write is answered when a majority holds it, not before`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         #expect(owner.turn(owner.put(1)).appended == [owner.command(1)])
         #expect(owner.sync().answered.isEmpty)
@@ -17,7 +17,7 @@ struct LeaderWriteTests {
     }
 
     @Test func `the writes of a turn share one write to disk and one message for each peer`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         owner.turn(owner.acknowledgement(of: LogIndex(1), from: NodeID(3)))
         let effects = owner.turn(owner.put(1), owner.put(2), owner.put(3))
@@ -30,19 +30,20 @@ struct LeaderWriteTests {
     }
 
     @Test func `an outcome that the store refuses is an answer`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let operation = Store.Operation.delete(key: [1], guard: nil, returnPrevious: false, mustExist: true)
-        let write = Write(token: 1, requestID: Owner.request(1), operation: operation, deadline: .never)
+        let write = Write(
+            token: 1, requestID: ReplicaHarness.request(1), operation: operation, deadline: .never)
         owner.turn(.write(write))
         let outcomes = owner.commit().compactMap { effect -> Outcome? in
-            if case .answered(1, Owner.request(1), let outcome) = effect { outcome } else { nil }
+            if case .applied(1, ReplicaHarness.request(1), let outcome) = effect { outcome } else { nil }
         }
-        #expect(outcomes == [.refused(.keyNotFound)])
+        #expect(outcomes == [.rejected(.keyNotFound)])
     }
 
     @Test func `forwarded writes get the leader's time`() throws {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let payload = owner.command(5)
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 777)
@@ -50,37 +51,38 @@ struct LeaderWriteTests {
             .received(.forward(Forward(term: owner.replica.raft.term, commands: [payload])), from: NodeID(3)))
         let command = try Command(decoding: try #require(effects.appended.first))
         #expect(command.time == owner.wall)
-        #expect(command.requestID == Owner.request(5))
+        #expect(command.requestID == ReplicaHarness.request(5))
     }
 
     @Test func `forwarded writes of another term are refused`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         for term in [owner.replica.raft.term.previous, owner.replica.raft.term.next] {
             let forward = Forward(term: term, commands: [owner.command(5), [1, 2, 3], owner.command(6)])
             let effects = owner.turn(.received(.forward(forward), from: NodeID(3)))
             #expect(effects.appended.isEmpty)
-            let refusal = ForwardRefusal(
-                term: term, reason: .notLeader, requests: [Owner.request(5), Owner.request(6)])
-            #expect(effects.forwardRefusals == [refusal])
+            let rejection = ForwardRejection(
+                term: term, reason: .notLeader,
+                requests: [ReplicaHarness.request(5), ReplicaHarness.request(6)])
+            #expect(effects.forwardRejections == [rejection])
         }
     }
 
     @Test func `a leader deposed in the same turn refuses in the term that was named`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
         let forward = Forward(term: term, commands: [owner.command(5), owner.command(6)])
         let effects = owner.turn(
             .received(.forward(forward), from: NodeID(3)),
             owner.append([nil], from: NodeID(2), term: term.next, commit: LogIndex(1)))
-        let refusal = ForwardRefusal(
-            term: term, reason: .notLeader, requests: [Owner.request(5), Owner.request(6)])
-        #expect(effects.forwardRefusals == [refusal])
+        let rejection = ForwardRejection(
+            term: term, reason: .notLeader, requests: [ReplicaHarness.request(5), ReplicaHarness.request(6)])
+        #expect(effects.forwardRejections == [rejection])
     }
 
     @Test func `too much that waits for a quorum is refused, in one message for each node`() {
-        var owner = Owner(tune: { $0.maxUncommittedEntries = 4 })
+        var owner = ReplicaHarness(tune: { $0.maxUncommittedEntries = 4 })
         owner.lead()
         owner.turn(owner.put(1), owner.put(2))
         let term = owner.replica.raft.term
@@ -89,12 +91,13 @@ struct LeaderWriteTests {
             .received(.forward(Forward(term: term, commands: [owner.command(9)])), from: NodeID(2)),
             owner.put(3),
             .received(.forward(Forward(term: term, commands: [owner.command(10)])), from: NodeID(3)))
-        #expect(effects.refused == [3: .overloaded])
+        #expect(effects.rejected == [3: .overloaded])
         #expect(
-            effects.forwardRefusals == [
-                ForwardRefusal(
-                    term: term, reason: .overloaded, requests: [Owner.request(8), Owner.request(9)]),
-                ForwardRefusal(term: term, reason: .overloaded, requests: [Owner.request(10)]),
+            effects.forwardRejections == [
+                ForwardRejection(
+                    term: term, reason: .overloaded,
+                    requests: [ReplicaHarness.request(8), ReplicaHarness.request(9)]),
+                ForwardRejection(term: term, reason: .overloaded, requests: [ReplicaHarness.request(10)]),
             ])
         #expect(owner.commit().answered == [1, 2])
         owner.turn(owner.put(4))
@@ -102,14 +105,14 @@ struct LeaderWriteTests {
     }
 
     @Test func `writes wait while leadership is handed over, and go to the next leader`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
         owner.turn(.transferLeadership(to: NodeID(2)))
         #expect(owner.turn(owner.put(1)).appended.isEmpty)
         let forward = Forward(term: term, commands: [owner.command(5)])
         #expect(
-            owner.turn(.received(.forward(forward), from: NodeID(3))).forwardRefusals.first?.reason
+            owner.turn(.received(.forward(forward), from: NodeID(3))).forwardRejections.first?.reason
                 == .notLeader)
         #expect(owner.replica.deadline > owner.now)
         let effects = owner.turn(owner.append([nil], from: NodeID(2), term: term.next))
@@ -118,7 +121,7 @@ struct LeaderWriteTests {
     }
 
     @Test func `writes that waited for a hand-over that failed are proposed`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         owner.turn(.transferLeadership(to: NodeID(3)))
         owner.turn(owner.put(1))
@@ -132,12 +135,12 @@ struct LeaderWriteTests {
     }
 
     @Test func `a leader with a full disk hands over, and writes go to the next one`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
         owner.turn(.storage(isShortOfSpace: true))
         #expect(owner.replica.raft.transferTarget == NodeID(2))
-        #expect(owner.turn(owner.put(1)).refused.isEmpty)
+        #expect(owner.turn(owner.put(1)).rejected.isEmpty)
         var effects = owner.turn(owner.append([nil], from: NodeID(2), term: term.next))
         #expect(effects.forwarded == [1])
         // From now on it forwards writes, and does not take leadership back.
@@ -147,15 +150,15 @@ struct LeaderWriteTests {
     }
 
     @Test func `a full disk refuses writes if nobody takes over, and takes them when there is room`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
         owner.fill()
         let term = owner.replica.raft.term
         let forward = Forward(term: term, commands: [owner.command(5)])
         let effects = owner.turn(owner.put(1), .received(.forward(forward), from: NodeID(3)))
-        #expect(effects.refused == [1: .storageFull])
-        #expect(effects.forwardRefusals.map(\.reason) == [.storageFull])
-        #expect(WriteRefusal.storageFull.isDefinite)
+        #expect(effects.rejected == [1: .storageFull])
+        #expect(effects.forwardRejections.map(\.reason) == [.storageFull])
+        #expect(WriteRejection.storageFull.isDefinite)
         owner.turn(.storage(isShortOfSpace: false))
         owner.turn(owner.put(2))
         #expect(owner.commit().answered == [2])
@@ -164,27 +167,30 @@ struct LeaderWriteTests {
     @Test func `more writes than may wait are refused, by number and by bytes`() {
         var limits = Replica.Limits()
         limits.pendingWrites = 2
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.lead()
-        #expect(owner.turn(owner.put(1), owner.put(2), owner.put(3)).refused == [3: .overloaded])
+        #expect(owner.turn(owner.put(1), owner.put(2), owner.put(3)).rejected == [3: .overloaded])
         #expect(owner.commit().answered == [1, 2])
         // Internal writes don't count against the client limit, and are accepted when it is reached.
-        var own = Write(
-            token: 4, requestID: Owner.request(4), operation: .compact(.zero),
+        var internalWrite = Write(
+            token: 4, requestID: ReplicaHarness.request(4), operation: .compact(.zero),
             deadline: owner.now + .seconds(9))
-        own.isOwn = true
-        #expect(owner.turn(.write(own), owner.put(5), owner.put(6), owner.put(7)).refused == [7: .overloaded])
-        own.requestID = Owner.request(8)
-        own.token = 8
-        #expect(owner.turn(.write(own)).refused.isEmpty)
+        internalWrite.isInternal = true
+        #expect(
+            owner.turn(.write(internalWrite), owner.put(5), owner.put(6), owner.put(7)).rejected == [
+                7: .overloaded
+            ])
+        internalWrite.requestID = ReplicaHarness.request(8)
+        internalWrite.token = 8
+        #expect(owner.turn(.write(internalWrite)).rejected.isEmpty)
         #expect(owner.commit().answered == [4, 5, 6, 8])
-        #expect(owner.turn(owner.put(9), owner.put(10), owner.put(11)).refused == [11: .overloaded])
+        #expect(owner.turn(owner.put(9), owner.put(10), owner.put(11)).rejected == [11: .overloaded])
         limits.pendingWrites = 100
         limits.pendingBytes = 1_000
-        owner = Owner(limits: limits)
+        owner = ReplicaHarness(limits: limits)
         owner.lead()
         let large = [UInt8](repeating: 0, count: 1_000)
-        #expect(owner.turn(owner.put(1, "a", large), owner.put(2)).refused == [2: .overloaded])
+        #expect(owner.turn(owner.put(1, "a", large), owner.put(2)).rejected == [2: .overloaded])
         #expect(owner.commit().answered == [1])
         owner.turn(owner.put(3))
         #expect(owner.commit().answered == [3])
@@ -193,7 +199,7 @@ struct LeaderWriteTests {
 
 struct FollowerWriteTests {
     @Test func `the writes of a turn are forwarded in one message that names the term`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow(term: 4)
         let effects = owner.turn(owner.put(2), owner.put(1))
         #expect(effects.forwards.map(\.term) == [4])
@@ -206,7 +212,7 @@ struct FollowerWriteTests {
     @Test func `a forward that would grow too large is split`() {
         var limits = Replica.Limits()
         limits.forwardBytes = 150
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.follow()
         let value = [UInt8](repeating: 7, count: 30)
         let writes = (1...5).map { owner.put($0, "key", value) }
@@ -220,50 +226,51 @@ struct FollowerWriteTests {
     @Test func `a trace goes with its command, also when it is sent again, and into no log`() {
         var limits = Replica.Limits()
         limits.forwardBytes = 150
-        var owner = Owner(limits: limits)
+        var owner = ReplicaHarness(limits: limits)
         owner.follow()
         func traces(_ effects: [ReplicaEffect]) -> [[Int: TraceContext]] {
             effects.compactMap { effect -> [Int: TraceContext]? in
                 guard case .send(.forward(let forward), _) = effect else { return nil }
-                return Dictionary(uniqueKeysWithValues: forward.traces.map { ($0.place, $0.trace) })
+                return Dictionary(uniqueKeysWithValues: forward.traces.map { ($0.index, $0.trace) })
             }
         }
         let value = [UInt8](repeating: 7, count: 30)
         let effects = owner.turn(
-            (1...5).map { owner.put($0, "key", value, trace: $0 % 2 == 0 ? Owner.trace($0) : nil) })
+            (1...5).map { owner.put($0, "key", value, trace: $0 % 2 == 0 ? ReplicaHarness.trace($0) : nil) })
         #expect(effects.forwards.map(\.tokens) == [[1, 2], [3, 4], [5]])
-        #expect(traces(effects) == [[1: Owner.trace(2)], [1: Owner.trace(4)], [:]])
+        #expect(traces(effects) == [[1: ReplicaHarness.trace(2)], [1: ReplicaHarness.trace(4)], [:]])
         let again = owner.turn(owner.append([nil], from: NodeID(3), term: Term(2))) + owner.wait(.zero)
-        #expect(traces(again) == [[1: Owner.trace(2)], [1: Owner.trace(4)], [:]])
+        #expect(traces(again) == [[1: ReplicaHarness.trace(2)], [1: ReplicaHarness.trace(4)], [:]])
 
-        owner = Owner()
+        owner = ReplicaHarness()
         owner.lead()
-        let proposed = owner.turn(owner.put(1, trace: Owner.trace(1)))
+        let proposed = owner.turn(owner.put(1, trace: ReplicaHarness.trace(1)))
         #expect(proposed.appended == [owner.command(1)])
     }
 
     @Test func `a leader tells which traced writes it took, and which it refused`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.lead()
-        func told(_ term: Term) -> [String] {
+        func reported(_ term: Term) -> [String] {
             let commands = [owner.command(5), owner.command(6)]
-            let traces = [Forward.Traced(place: 1, trace: Owner.trace(9))]
+            let traces = [Forward.TracedCommand(index: 1, trace: ReplicaHarness.trace(9))]
             let forward = Forward(term: term, commands: commands, traces: traces)
             return owner.turn(.received(.forward(forward), from: NodeID(3))).compactMap { effect in
                 guard case .traced(let id, let trace, let peer, let reason) = effect else { return nil }
-                #expect(id == Owner.request(6) && trace == Owner.trace(9) && peer == NodeID(3))
+                #expect(
+                    id == ReplicaHarness.request(6) && trace == ReplicaHarness.trace(9) && peer == NodeID(3))
                 return reason.map { "\($0)" } ?? "taken"
             }
         }
         let term = owner.replica.raft.term
-        #expect(told(term) == ["taken"])
-        #expect(told(term.next) == ["notLeader"])
+        #expect(reported(term) == ["taken"])
+        #expect(reported(term.next) == ["notLeader"])
         owner.fill()
-        #expect(told(term) == ["storageFull"])
+        #expect(reported(term) == ["storageFull"])
     }
 
     @Test func `pending writes are sent again once an entry of a later term is applied, not before`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1), owner.put(2))
         // A new leader: its first entry is in the log, but not committed.
@@ -278,7 +285,7 @@ struct FollowerWriteTests {
     }
 
     @Test func `a write applied before the later term's first entry is answered and not sent again`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1), owner.put(2))
         owner.turn(owner.append([owner.command(1)], from: NodeID(2), term: Term(1), commit: LogIndex(1)))
@@ -289,127 +296,132 @@ struct FollowerWriteTests {
     }
 
     @Test func `a write sent before a long election has time to find the next leader`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
-        owner.turn(owner.put(1, patience: .seconds(30)))
-        #expect(owner.wait(.seconds(5)).refused.isEmpty)
+        owner.turn(owner.put(1, timeout: .seconds(30)))
+        #expect(owner.wait(.seconds(5)).rejected.isEmpty)
         let term = owner.replica.raft.term.next
         let effects =
             owner.turn(owner.append([nil], from: NodeID(3), term: term)) + owner.wait(.milliseconds(1))
-        #expect(effects.refused.isEmpty)
+        #expect(effects.rejected.isEmpty)
         #expect(effects.forwarded == [1])
     }
 
     @Test func `an outcome is unknown only when the deadline has passed`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
-        owner.turn(owner.put(1, patience: .seconds(4)))
+        owner.turn(owner.put(1, timeout: .seconds(4)))
         let deadline = owner.now + .seconds(4)
-        #expect(owner.wait(.milliseconds(3_999)).refused.isEmpty)
-        #expect(owner.wait(.milliseconds(1)).refused == [1: .unknown])
+        #expect(owner.wait(.milliseconds(3_999)).rejected.isEmpty)
+        #expect(owner.wait(.milliseconds(1)).rejected == [1: .unknown])
         #expect(owner.now == deadline)
-        #expect(!WriteRefusal.unknown.isDefinite)
+        #expect(!WriteRejection.unknown.isDefinite)
         #expect(owner.replica.isIdle)
     }
 
     @Test func `without a leader a write waits for one, and is then refused for certain`() {
-        var owner = Owner()
-        owner.turn(owner.put(1), owner.put(2, patience: .milliseconds(100)))
-        #expect(owner.wait(.milliseconds(150)).refused == [2: .noLeader])
-        #expect(owner.wait(.milliseconds(1_849)).refused.isEmpty)
-        #expect(owner.wait(.milliseconds(2)).refused == [1: .noLeader])
+        var owner = ReplicaHarness()
+        owner.turn(owner.put(1), owner.put(2, timeout: .milliseconds(100)))
+        #expect(owner.wait(.milliseconds(150)).rejected == [2: .noLeader])
+        #expect(owner.wait(.milliseconds(1_849)).rejected.isEmpty)
+        #expect(owner.wait(.milliseconds(2)).rejected == [1: .noLeader])
         owner.turn(owner.put(3))
         let term = owner.replica.raft.term.next
         #expect(owner.turn(owner.append([nil], from: NodeID(2), term: term)).forwarded == [3])
     }
 
     @Test func `a write that may not be forwarded is refused, also when leadership is lost in its turn`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
-        #expect(owner.turn(owner.put(1, mayForward: false)).refused == [1: .notLeader])
-        owner = Owner()
+        #expect(owner.turn(owner.put(1, mayForward: false)).rejected == [1: .notLeader])
+        owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term.next
         let effects = owner.turn(
             owner.put(2, mayForward: false), owner.append([nil], from: NodeID(2), term: term))
-        #expect(effects.refused == [2: .notLeader])
+        #expect(effects.rejected == [2: .notLeader])
         #expect(effects.forwarded.isEmpty)
     }
 
     @Test(arguments: [
-        (ForwardRefusal.Reason.overloaded, WriteRefusal.overloaded), (.storageFull, .storageFull),
-    ]) func `the leader's refusal is the client's`(_ reason: ForwardRefusal.Reason, _ refusal: WriteRefusal) {
-        var owner = Owner()
+        (ForwardRejection.Reason.overloaded, WriteRejection.overloaded), (.storageFull, .storageFull),
+    ]) func `the leader's refusal is the client's`(
+        _ reason: ForwardRejection.Reason, _ rejection: WriteRejection
+    ) {
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
-        let other = ForwardRefusal(term: Term(9), reason: reason, requests: [Owner.request(1)])
-        #expect(owner.turn(.received(.forwardRefused(other), from: NodeID(2))).refused.isEmpty)
-        let message = ForwardRefusal(
-            term: Term(1), reason: reason, requests: [Owner.request(1), Owner.request(99)])
-        #expect(owner.turn(.received(.forwardRefused(message), from: NodeID(2))).refused == [1: refusal])
+        let other = ForwardRejection(term: Term(9), reason: reason, requests: [ReplicaHarness.request(1)])
+        #expect(owner.turn(.received(.forwardRejected(other), from: NodeID(2))).rejected.isEmpty)
+        let message = ForwardRejection(
+            term: Term(1), reason: reason, requests: [ReplicaHarness.request(1), ReplicaHarness.request(99)])
+        #expect(owner.turn(.received(.forwardRejected(message), from: NodeID(2))).rejected == [1: rejection])
     }
 
     @Test func `writes refused by a leader that hands over go to the next one`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
-        let refusal = ForwardRefusal(term: Term(1), reason: .notLeader, requests: [Owner.request(1)])
-        var effects = owner.turn(.received(.forwardRefused(refusal), from: NodeID(2)))
+        let rejection = ForwardRejection(
+            term: Term(1), reason: .notLeader, requests: [ReplicaHarness.request(1)])
+        var effects = owner.turn(.received(.forwardRejected(rejection), from: NodeID(2)))
         effects += owner.wait(.milliseconds(100))
-        #expect(effects.refused.isEmpty && effects.forwarded.isEmpty)
+        #expect(effects.rejected.isEmpty && effects.forwarded.isEmpty)
         effects = owner.turn(owner.append([nil], from: NodeID(3), term: Term(2))) + owner.wait(.zero)
         #expect(effects.forwards.map(\.term) == [2])
         #expect(effects.forwarded == [1])
     }
 
     @Test func `writes refused by a leader that hands over to nobody are refused for certain`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
-        let refusal = ForwardRefusal(term: Term(1), reason: .notLeader, requests: [Owner.request(1)])
-        owner.turn(.received(.forwardRefused(refusal), from: NodeID(2)))
-        #expect(owner.wait(.seconds(2)).refused == [1: .noLeader])
+        let rejection = ForwardRejection(
+            term: Term(1), reason: .notLeader, requests: [ReplicaHarness.request(1)])
+        owner.turn(.received(.forwardRejected(rejection), from: NodeID(2)))
+        #expect(owner.wait(.seconds(2)).rejected == [1: .noLeader])
     }
 
     @Test func `a refusal that comes when the next leader is known sends the write on at once`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
         owner.turn(owner.append([nil], from: NodeID(3), term: Term(2), commit: .zero))
-        let refusal = ForwardRefusal(term: Term(1), reason: .notLeader, requests: [Owner.request(1)])
-        let effects = owner.turn(.received(.forwardRefused(refusal), from: NodeID(2)))
+        let rejection = ForwardRejection(
+            term: Term(1), reason: .notLeader, requests: [ReplicaHarness.request(1)])
+        let effects = owner.turn(.received(.forwardRejected(rejection), from: NodeID(2)))
         #expect(effects.forwards.map(\.term) == [2])
     }
 
     @Test func `a forward that never arrived is sent again after a pause`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
-        #expect(owner.turn(.undelivered([Owner.request(1)])).forwarded.isEmpty)
+        #expect(owner.turn(.undelivered([ReplicaHarness.request(1)])).forwarded.isEmpty)
         #expect(owner.wait(.milliseconds(4)).forwarded.isEmpty)
         #expect(owner.wait(.milliseconds(1)).forwarded == [1])
     }
 
     @Test func `late news of a lost forward does not send a write twice`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
         let again = owner.turn(owner.append([nil], from: NodeID(3), term: Term(2))) + owner.wait(.zero)
         #expect(again.forwarded == [1])
         // The first attempt, in term 1, was lost. That says nothing about the second, in term 2.
-        let effects = owner.turn(.undelivered([Owner.request(1)])) + owner.wait(.milliseconds(100))
+        let effects = owner.turn(.undelivered([ReplicaHarness.request(1)])) + owner.wait(.milliseconds(100))
         #expect(effects.forwarded.isEmpty)
         #expect(owner.turn(owner.append([owner.command(1)], from: NodeID(3), term: Term(2))).answered == [1])
     }
 
     @Test func `late news of a lost forward does not make a leader propose a write twice`() {
-        var owner = Owner()
+        var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
         owner.lead()
         let proposed = owner.wait(.zero)
         #expect(proposed.appended == [owner.command(1)])
-        let effects = owner.turn(.undelivered([Owner.request(1)])) + owner.wait(.milliseconds(20))
+        let effects = owner.turn(.undelivered([ReplicaHarness.request(1)])) + owner.wait(.milliseconds(20))
         #expect(effects.appended.isEmpty)
         #expect(owner.commit().answered == [1])
     }

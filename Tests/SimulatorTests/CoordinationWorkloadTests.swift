@@ -9,36 +9,36 @@ import Testing
 struct CoordinationWorkloadTests {
     private func plan(share: Int) -> CoordinationPlan {
         var plan = CoordinationPlan()
-        plan.share = share
+        plan.writesPerThousand = share
         return plan
     }
 
     @Test func `a client asks for all of it, under few names, as often as is planned`() throws {
         var client = CoordinationClient(client: 3, plan: plan(share: 200), seed: 1)
         // The client needs a token for fenced writes.
-        let request = SeatRequest(SeatName(.lock, "k0"), owner: "a")
-        let acquire = CoordinationClient.Asked(operation: .act(AcquireLock(request)))
+        let request = LockRequest(LockID(.lock, "k0"), owner: "a")
+        let acquire = CoordinationClient.Request(operation: .act(AcquireLock(request)))
         var script = CoordinationScript()
         let outcome = try #require(try script.apply(acquire.operation).outcome)
-        client.learn(acquire, .written(outcome))
-        guard case .coordinated(.seat(.granted(let grant))) = outcome else {
+        client.record(acquire, .written(outcome))
+        guard case .coordinated(.lock(.granted(let grant))) = outcome else {
             Issue.record("\(outcome)")
             return
         }
-        let fence = Fence(grant.seat, token: grant.token)
+        let fence = Fence(grant.lock, token: grant.token)
         var kinds: Set<String> = []
         var count = 0
         for number in 0..<20_000 {
-            guard let asked = client.next() else { continue }
+            guard let request = client.next() else { continue }
             count += 1
             let command = Command(
                 requestID: RequestID(high: 1, low: UInt64(number)), time: WallTime(milliseconds: 0),
-                operation: asked.operation, once: asked.once)
+                operation: request.operation, idempotencyKey: request.idempotencyKey)
             #expect(try Command(decoding: command.encode()) == command)
-            var operation = asked.operation
+            var operation = request.operation
             if case .fenced(let fences, let inner) = operation {
                 #expect(fences.allSatisfy { $0 == fence } && !fences.isEmpty)
-                kinds.insert(asked.once == nil ? "fenced" : "fenced once")
+                kinds.insert(request.idempotencyKey == nil ? "fenced" : "fenced once")
                 operation = inner
             }
             switch operation {
@@ -46,9 +46,9 @@ struct CoordinationWorkloadTests {
             case .coordinate(.cancel): kinds.insert("cancel")
             case .leasedPut(let key, _, _, _, _), .put(let key, _, _, _), .increment(let key, _),
                 .delete(let key, _, _, _):
-                #expect(key.first == CoordinationClient.keyStart)
-                kinds.insert(asked.once == nil ? "leased put" : "put once")
-            default: Issue.record("\(asked)")
+                #expect(key.first == CoordinationClient.keyPrefix)
+                kinds.insert(request.idempotencyKey == nil ? "leased put" : "put once")
+            default: Issue.record("\(request)")
             }
         }
         #expect((3_600...4_400).contains(count))
@@ -68,17 +68,17 @@ struct CoordinationWorkloadTests {
 
     @Test func `what a client does not know the fate of it asks for again, or cancels`() throws {
         var client = CoordinationClient(client: 0, plan: plan(share: 500), seed: 2)
-        let once = OnceKey(key: "k", fingerprint: 7)
-        let asked = CoordinationClient.Asked(
-            operation: .increment(key: Array("xn".utf8), by: 1), once: once)
+        let once = IdempotencyKey(key: "k", fingerprint: 7)
+        let requested = CoordinationClient.Request(
+            operation: .increment(key: Array("xn".utf8), by: 1), idempotencyKey: once)
         var (again, cancelled) = (0, 0)
         for number in 1...200 {
             let request = RequestID(high: 9, low: UInt64(number))
-            client.learn(asked, .unknown("no answer"))
-            client.note(lost: request)
+            client.record(requested, .unknown("no answer"))
+            client.record(unknown: request)
             for _ in 0..<3 {
                 let next = client.next()
-                if next?.once == once { again += 1 }
+                if next?.idempotencyKey == once { again += 1 }
                 if next?.operation == .coordinate(.cancel(.id(request))) { cancelled += 1 }
             }
         }
@@ -96,14 +96,14 @@ struct CoordinationWorkloadTests {
                 requestID: .none, time: WallTime(milliseconds: 0), operation: operation)
             _ = keyspace.apply(command, index: index, term: Term(1))
         }
-        var others = OtherRevisions()
+        var others = ExternalRevisions()
         put("k1")
         put("x1")
-        others.note(keyspace, at: 5)
+        others.record(keyspace, at: 5)
         put("x2")
         put("k1")
-        others.note(keyspace, at: 9)
-        others.note(keyspace, at: 10)
+        others.record(keyspace, at: 9)
+        others.record(keyspace, at: 10)
         #expect(others.found.map(\.revision) == [Revision(3), Revision(4)])
         #expect(others.found.map(\.at) == [5, 9] && others.isComplete && others.recorded.count == 2)
     }

@@ -6,16 +6,16 @@ import WAL
 /// The page cache and durable storage: what is visible, what is durable, and what is lost with the process.
 @Suite struct DiskCacheTests {
     @Test func `bytes are durable after a sync, names after one of the folder`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let file = try disk.make("/data/a", patternBytes(1000))
         #expect(disk.contents("/data/a") == patternBytes(1000))
         #expect(disk.durableContents("/data/a") == nil)
         try disk.syncDirectory("/data")
         #expect(disk.durableContents("/data/a") == [])
         try disk.sync(file)
-        #expect(disk.durableContents("/data/a") == patternBytes(1000) && disk.isSettled)
+        #expect(disk.durableContents("/data/a") == patternBytes(1000) && disk.isFullySynced)
         try disk.write(patternBytes(10, 2), to: file, at: 600)
-        #expect(disk.durableContents("/data/a") == patternBytes(1000) && !disk.isSettled)
+        #expect(disk.durableContents("/data/a") == patternBytes(1000) && !disk.isFullySynced)
         try disk.rename("/data/a", to: "/data/b")
         try disk.sync(file)
         #expect(disk.paths() == ["/data/b"])
@@ -87,7 +87,7 @@ import WAL
     }
 
     @Test func `names come in an order that nobody can rely on`() throws {
-        let disk = SimulatedDisk(seed: 3, folders: ["/data", "/data/log"])
+        let disk = SimulatedDisk(seed: 3, directories: ["/data", "/data/log"])
         for number in 0..<10 { disk.put("/data/\(number)", []) }
         var orders: Set<[String]> = []
         for _ in 0..<20 {
@@ -100,12 +100,12 @@ import WAL
     }
 
     @Test func `a lock is one process's until it is given back or the process dies`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let lock = try disk.lock("/data/lock")
         #expect(errorCode { () throws(DiskError) in _ = try disk.lock("/data/lock") } == DiskError.wouldBlock)
         disk.close(lock)
         let second = try disk.lock("/data/lock")
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         disk.crash(using: &random, power: false)
         let third = try disk.lock("/data/lock")
         // A late close of the dead process's handles must not release ours.
@@ -119,7 +119,7 @@ import WAL
         let (disk, file) = diskWithFile()
         try disk.write([1, 2, 3], to: file, at: 100)
         try disk.make("/data/b", [4])
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         disk.crash(using: &random, power: false)
         #expect(disk.openFiles == 0)
         let error = #expect(throws: DiskError.self) { try disk.write([9], to: file, at: 0) }
@@ -129,14 +129,14 @@ import WAL
         // But it is still not durable.
         #expect(disk.fork().paths() == ["/data/a.log"])
         #expect(disk.fork().contents("/data/a.log") == patternBytes(4096))
-        #expect(random == SeededGenerator(seed: 1))
+        #expect(random == SeededRandom(seed: 1))
     }
 
     @Test func `whatever is done, cache and platter agree with a plain model`() throws {
         for seed in 0..<UInt64(60) {
             var model = PlainDisk()
-            let disk = SimulatedDisk(seed: seed, folders: ["/data"])
-            var random = SeededGenerator(seed: seed)
+            let disk = SimulatedDisk(seed: seed, directories: ["/data"])
+            var random = SeededRandom(seed: seed)
             for _ in 0..<150 {
                 try model.step(disk, &random)
                 guard model.agrees(with: disk) else {
@@ -160,7 +160,7 @@ private struct PlainDisk {
     var durable: [String: Int] = [:]
     let all = ["a", "b", "c", "d"].map { "/data/" + $0 }
 
-    mutating func step(_ disk: SimulatedDisk, _ random: inout SeededGenerator) throws {
+    mutating func step(_ disk: SimulatedDisk, _ random: inout SeededRandom) throws {
         let path = all[Int(random.next(below: 4))]
         let other = all[Int(random.next(below: 4))]
         switch random.next(below: 12) {
@@ -193,14 +193,14 @@ private struct PlainDisk {
     }
 
     private func change(
-        _ handle: DiskFile, _ file: inout File, _ disk: SimulatedDisk, _ random: inout SeededGenerator
+        _ handle: DiskFile, _ file: inout File, _ disk: SimulatedDisk, _ random: inout SeededRandom
     ) throws {
         switch random.next(below: 8) {
         case 0:
             try disk.sync(handle)
             file.durable = file.cached
         case 1:
-            try disk.settle(handle)
+            try disk.syncAndDropCache(handle)
             file.durable = file.cached
         case 2:
             let count = Int(random.next(below: 6000))

@@ -6,7 +6,7 @@ import WAL
 /// The permitted and forbidden effects of a power failure.
 @Suite struct DiskCrashTests {
     private func afterCrash(_ disk: SimulatedDisk, _ seed: UInt64) -> SimulatedDisk {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         return disk.fork(using: &random)
     }
 
@@ -19,8 +19,8 @@ import WAL
         for seed in 0..<UInt64(600) {
             let found = afterCrash(disk, seed).contents("/data/a.log") ?? []
             try #require(found.count == 4096)
-            let kinds = (0..<8).map { place in
-                let range = place * sectorBytes..<(place + 1) * sectorBytes
+            let kinds = (0..<8).map { index in
+                let range = index * sectorBytes..<(index + 1) * sectorBytes
                 return found[range] == new[range] ? "k" : found[range] == old[range] ? "l" : "g"
             }
             #expect(kinds[0] == "k" && kinds[5...] == ["k", "k", "k"])
@@ -28,12 +28,12 @@ import WAL
         }
         let plain = outcomes.filter { !$0.contains("g") }
         #expect(plain.count == 16)
-        for place in 0..<4 { #expect(outcomes.contains { Array($0)[place] == "g" }) }
+        for index in 0..<4 { #expect(outcomes.contains { Array($0)[index] == "g" }) }
         disk.garblesSectors = false
         for seed in 0..<UInt64(100) {
             let found = afterCrash(disk, seed).contents("/data/a.log") ?? []
-            for place in 1...4 {
-                let range = place * sectorBytes..<(place + 1) * sectorBytes
+            for index in 1...4 {
+                let range = index * sectorBytes..<(index + 1) * sectorBytes
                 #expect(found[range] == new[range] || found[range] == old[range])
             }
         }
@@ -89,7 +89,7 @@ import WAL
     }
 
     @Test func `unsynced names are kept or lost in any order that the syncs allow`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.put("/data/a", [1])
         disk.put("/data/b", [2])
         try disk.rename("/data/a", to: "/data/c")
@@ -112,7 +112,7 @@ import WAL
     }
 
     @Test func `names are often kept as a journal keeps them: all up to some change`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let all = "abcdefghijkl".map { "/data/\($0)" }
         for path in all { try disk.make(path, []) }
         var prefixes: Set<Int> = []
@@ -125,7 +125,7 @@ import WAL
     }
 
     @Test func `a file has one name, whatever is kept`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.put("/data/a", [1])
         try disk.rename("/data/a", to: "/data/b")
         try disk.rename("/data/b", to: "/data/c")
@@ -161,7 +161,7 @@ import WAL
     }
 
     @Test func `a folder that isn't durable takes everything in it along`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try disk.createDirectory("/data/log")
         let file = try disk.make("/data/log/a", [1])
         try disk.sync(file)
@@ -179,17 +179,17 @@ import WAL
 
     @Test func `what crashes did is counted`() throws {
         let (disk, file) = diskWithFile()
-        var random = SeededGenerator(seed: 5)
+        var random = SeededRandom(seed: 5)
         var handle = file
         for number in 0..<100 {
             try disk.write(patternBytes(2048, 7), to: handle, at: 2048 + 512)
             try disk.make("/data/\(number)", [])
             disk.crash(using: &random, power: true)
-            #expect(disk.isSettled && disk.openFiles == 0)
+            #expect(disk.isFullySynced && disk.openFiles == 0)
             handle = try disk.open("/data/a.log")
         }
         let losses = disk.counters.losses
-        #expect(disk.counters.deaths == 100 && disk.counters.powerFailures == 100)
+        #expect(disk.counters.crashes == 100 && disk.counters.powerFailures == 100)
         #expect(losses.sectorsKept > 50 && losses.sectorsLost > 50 && losses.sectorsGarbled > 10)
         #expect(losses.namesKept > 10 && losses.namesLost > 10)
         #expect(losses.sectorsKept + losses.sectorsLost + losses.sectorsGarbled <= 500)
@@ -212,7 +212,7 @@ import WAL
                 errorCode { () throws(DiskError) in _ = try disk.open("/data/a.log") }
                     == SimulatedDisk.crashed)
             disk.close(file)
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             disk.crash(using: &random, power: false)
             let found = try disk.read("/data/a.log")
             let written = zip(found.dropFirst(100), patternBytes(2000, 9)).prefix { $0 == $1 }.count
@@ -236,7 +236,7 @@ import WAL
             renamed += disk.contents("/data/b.log") == nil ? 0 : 1
             #expect(disk.paths().count == 1)
 
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             disk.crash(using: &random, power: false)
             let path = disk.paths()[0]
             let handle = try disk.open(path)
@@ -269,7 +269,7 @@ import WAL
         #expect(disk.changes == before)
         try disk.sync(file)
         #expect(throws: DiskError.self) { try disk.sync(file) }
-        #expect(disk.counters.deathsInside == 1 && disk.changes == before + 2)
+        #expect(disk.counters.midOperationCrashes == 1 && disk.changes == before + 2)
     }
 
     // MARK: - Forks and images
@@ -286,7 +286,7 @@ import WAL
         try disk.sync(file)
         #expect(fork.contents("/data/a.log")?.prefix(3) == [patternBytes(1)[0], 2, patternBytes(1)[0]])
         #expect(disk.contents("/data/a.log")?.prefix(3) == [1, patternBytes(1)[0], 3])
-        #expect(disk.isDead == false && disk.openFiles == 1 && disk.counters.deaths == 0)
+        #expect(disk.isDead == false && disk.openFiles == 1 && disk.counters.crashes == 0)
     }
 
     @Test func `a disk is wiped, and an old image put back`() throws {

@@ -9,8 +9,8 @@ import WAL
         for each in DiskFault.allCases {
             #expect(disk.counters[each] == (each == fault ? count : 0), "\(each)")
         }
-        #expect(disk.takeInjuries().allSatisfy { $0.fault == fault })
-        #expect(disk.takeInjuries().isEmpty)
+        #expect(disk.takeFaultRecords().allSatisfy { $0.fault == fault })
+        #expect(disk.takeFaultRecords().isEmpty)
     }
 
     // MARK: - Reading
@@ -51,10 +51,10 @@ import WAL
 
     @Test func `a sector becomes unreadable until it is written`() throws {
         let (disk, file) = diskWithFile()
-        var random = SeededGenerator(seed: 4)
-        #expect(disk.spoil(.checkpoints, using: &random) == false)
-        #expect(disk.spoil(.segments, using: &random) == true)
-        let injury = try #require(disk.takeInjuries().first)
+        var random = SeededRandom(seed: 4)
+        #expect(disk.makeSectorUnreadable(.checkpoints, using: &random) == false)
+        #expect(disk.makeSectorUnreadable(.segments, using: &random) == true)
+        let injury = try #require(disk.takeFaultRecords().first)
         #expect(injury.bytes.count == sectorBytes && injury.path == "/data/a.log")
         let start = injury.bytes.lowerBound
         #expect(
@@ -71,13 +71,13 @@ import WAL
     @Test func `bits rot in durable bytes, in the cache, too, unless they were written`() throws {
         let (disk, file) = diskWithFile()
         disk.put("/data/b.checkpoint", patternBytes(600))
-        var random = SeededGenerator(seed: 4)
-        for _ in 0..<20 { disk.rot(.checkpoints, using: &random) }
+        var random = SeededRandom(seed: 4)
+        for _ in 0..<20 { disk.flipRandomBit(.checkpoints, using: &random) }
         #expect(disk.contents("/data/a.log") == patternBytes(4096))
         #expect(disk.contents("/data/b.checkpoint") != patternBytes(600))
         #expect(disk.contents("/data/b.checkpoint")?.count == 600)
         try disk.write(patternBytes(4096, 9), to: file, at: 0)
-        for _ in 0..<20 { disk.rot(.segments, using: &random) }
+        for _ in 0..<20 { disk.flipRandomBit(.segments, using: &random) }
         #expect(disk.contents("/data/a.log") == patternBytes(4096, 9))
         let flipped = zip(disk.durableContents("/data/a.log") ?? [], patternBytes(4096)).map { $0 ^ $1 }
         #expect(flipped.reduce(0) { $0 + $1.nonzeroBitCount } >= 10)
@@ -113,10 +113,10 @@ import WAL
         var wanted = patternBytes(4096)
         wanted.replaceSubrange(2048..<2560, with: patternBytes(sectorBytes, 9))
         #expect(disk.fork().contents("/data/a.log") == wanted)
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         for _ in 0..<50 { #expect(disk.fork(using: &random).contents("/data/a.log") == wanted) }
         // Settling reveals the durable content.
-        try disk.settle(file)
+        try disk.syncAndDropCache(file)
         #expect(disk.contents("/data/a.log") == wanted)
         #expect(DiskFault.lostWrite.isSilent)
         expectOnly(.lostWrite, disk)
@@ -132,7 +132,7 @@ import WAL
             var shown = patternBytes(4096)
             shown.replaceSubrange(sectorBytes..<3 * sectorBytes, with: patternBytes(2 * sectorBytes, 99))
             #expect(disk.contents("/data/a.log") == shown)
-            let injuries = disk.takeInjuries()
+            let injuries = disk.takeFaultRecords()
             try #require(injuries.count == 2 && injuries[0].bytes == sectorBytes..<3 * sectorBytes)
             let target = injuries[1].bytes
             targets.insert(target.lowerBound / sectorBytes)
@@ -145,7 +145,7 @@ import WAL
     }
 
     @Test func `a file of one sector has no other place: the fault waits`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.inject(.misdirectedWrite)
         let file = try disk.make("/data/a", patternBytes(sectorBytes))
         try disk.sync(file)
@@ -187,7 +187,7 @@ import WAL
         disk.inject(.syncErrorReverted)
         #expect(errorCode { () throws(DiskError) in try disk.sync(file) } == DiskError.inputOutput)
         #expect(try disk.read("/data/a.log") == patternBytes(4096))
-        #expect(disk.isSettled && disk.usedBytes == 4096)
+        #expect(disk.isFullySynced && disk.usedBytes == 4096)
         try disk.sync(file)
         expectOnly(.syncErrorReverted, disk)
     }
@@ -219,7 +219,7 @@ import WAL
     @Test func `a folder's sync fails, and some of its changes are durable`() throws {
         var found: Set<Int> = []
         for seed in 0..<UInt64(40) {
-            let disk = SimulatedDisk(seed: seed, folders: ["/data"])
+            let disk = SimulatedDisk(seed: seed, directories: ["/data"])
             try disk.make("/data/a", [])
             try disk.make("/data/b", [])
             disk.inject(.folderSyncError)
@@ -303,7 +303,7 @@ import WAL
         }
         #expect((150...250).contains(failures) && failures == disk.counters[.writeError])
         #expect((60...140).contains(disk.counters[.lostWrite]))
-        #expect(disk.takeInjuries().allSatisfy { $0.path == "/data/a.log" })
+        #expect(disk.takeFaultRecords().allSatisfy { $0.path == "/data/a.log" })
         disk.faults = .none
         for _ in 0..<100 { try disk.write([1], to: file, at: 0) }
         #expect(DiskFaults.none.isNone && DiskFaults.none.description == "none")
@@ -328,6 +328,6 @@ import WAL
         disk.faults = .none
         disk.inject(.bitRot, in: .checkpoints)
         _ = try disk.size(of: file)
-        #expect(disk.takeInjuries().count == disk.counters[.bitRot] + disk.counters[.unreadableSector])
+        #expect(disk.takeFaultRecords().count == disk.counters[.bitRot] + disk.counters[.unreadableSector])
     }
 }

@@ -6,7 +6,7 @@ import WAL
 
 /// A node's data directory, log and checkpoints on the simulated disk, under crashes and faults.
 @Suite struct DiskLogTests {
-    static let identity = FolderIdentity(
+    static let identity = DirectoryIdentity(
         cluster: ClusterID(7), node: NodeID(1), nodeName: "n1", group: .first, salt: 0x5eed)
     static let limits = Limits(segmentBytes: 4096, spareSliceBytes: 2048, markSpacing: 700, readBytes: 1024)
 
@@ -24,7 +24,7 @@ import WAL
         for operation in 0..<total {
             for seed in 0..<UInt64(3) {
                 let disk = SimulatedDisk(seed: seed)
-                var random = SeededGenerator(seed: UInt64(operation) << 8 | seed)
+                var random = SeededRandom(seed: UInt64(operation) << 8 | seed)
                 disk.die(after: operation)
                 var life = Life()
                 // Restart until one run completes.
@@ -87,7 +87,7 @@ import WAL
         let image = first.snapshot()
         for seed in 0..<UInt64(30) {
             let disk = SimulatedDisk(image: image, seed: seed)
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             var life = start
             disk.inject(fault, skipping: Int(random.next(below: 20)), in: [.segments, .spares, .temporaries])
             life.target += 20
@@ -105,9 +105,9 @@ import WAL
         }
         #expect(endings + silent == 90)
         // The caller does not ignore reported errors.
-        let isTold = [.writeError, .syncErrorKept, .syncErrorReverted, .syncNoSpace, .folderSyncError]
+        let isReported = [.writeError, .syncErrorKept, .syncErrorReverted, .syncNoSpace, .folderSyncError]
             .contains(fault)
-        if isTold { #expect(endings >= 15) }
+        if isReported { #expect(endings >= 15) }
     }
 
     @Test func `a full disk is waited out`() throws {
@@ -137,7 +137,7 @@ import WAL
 
     @Test func `two runs of one seed are the same, byte by byte; of two seeds, not`() throws {
         func run(_ seed: UInt64) -> [UInt64] {
-            var random = SeededGenerator(seed: seed)
+            var random = SeededRandom(seed: seed)
             let disk = SimulatedDisk(seed: random.next())
             disk.latency = DiskLatency(stallsPerMillion: 5000)
             var life = Life()
@@ -157,7 +157,7 @@ import WAL
                 disk.crash(using: &random, power: true)
                 found.append(disk.durableDigest)
                 found.append(UInt64(disk.changes))
-                found.append(UInt64(disk.takeInjuries().count))
+                found.append(UInt64(disk.takeFaultRecords().count))
             }
             return found
         }
@@ -191,15 +191,15 @@ private struct Life {
     }
 
     mutating func run(_ disk: SimulatedDisk) throws {
-        var folder = try DataFolder(disk: disk, path: "/data")
-        if folder.identity == nil {
+        var directory = try DataDirectory(disk: disk, path: "/data")
+        if directory.identity == nil {
             guard acknowledged == 0 else { throw Lost() }
-            try folder.initialise(as: DiskLogTests.identity, limits: DiskLogTests.limits)
+            try directory.initialise(as: DiskLogTests.identity, limits: DiskLogTests.limits)
         }
         var log = try WriteAheadLog(
-            disk: disk, directory: folder.logDirectory, identity: DiskLogTests.identity,
+            disk: disk, directory: directory.logDirectory, identity: DiskLogTests.identity,
             limits: DiskLogTests.limits)
-        let store = CheckpointStore(disk: disk, directory: folder.checkpointDirectory)
+        let store = CheckpointStore(disk: disk, directory: directory.checkpointDirectory)
         try store.removeLeftovers()
         try verify(log, store)
         var next = Int(log.terms.lastIndex.rawValue) + 1
@@ -232,7 +232,7 @@ private struct Life {
         checkpoint = index
         try store.prune()
         let present = try store.list()
-        if present.count == 2 { try log.cut(below: present[1].position.index.next) }
+        if present.count == 2 { try log.compact(below: present[1].position.index.next) }
     }
 
     /// Checks that all acknowledged entries are present and correct, and that none was invented.

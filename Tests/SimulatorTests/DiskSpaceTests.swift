@@ -21,7 +21,7 @@ import WAL
                 == DiskError.noSpaceLeft)
         #expect(errorCode { () throws(DiskError) in try disk.write([1], to: file, at: 8192) } == 28)
         #expect(errorCode { () throws(DiskError) in try disk.write([1], to: file, at: 100_000) } == 28)
-        #expect(disk.contents("/data/a.log") == patternBytes(8192, 3) && disk.counters.spaceRefusals == 4)
+        #expect(disk.contents("/data/a.log") == patternBytes(8192, 3) && disk.counters.noSpaceErrors == 4)
         disk.capacity = 12_288
         try disk.write([1], to: file, at: 8192)
         #expect(disk.usedBytes == 12_288)
@@ -60,7 +60,7 @@ import WAL
             }
         }
         #expect((30...70).contains(refused))
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         disk.crash(using: &random, power: true)
         disk.capacity = .max
         try disk.make("/data/x", [])
@@ -76,7 +76,7 @@ import WAL
     }
 
     @Test func `space is given back in a crash, and taken again`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let file = try disk.make("/data/a", patternBytes(9000))
         disk.close(file)
         #expect(disk.usedBytes == 12_288)
@@ -86,7 +86,7 @@ import WAL
         try disk.sync(try disk.open("/data/a"))
         try disk.remove("/data/a")
         #expect(disk.fork().usedBytes == 12_288)
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         disk.crash(using: &random, power: false)
         #expect(disk.usedBytes == 0)
     }
@@ -152,7 +152,7 @@ import WAL
         let (disk, file) = diskWithFile()
         _ = try disk.read("/data/a.log", count: 100)
         try disk.write(patternBytes(300), to: file, at: 0)
-        try disk.settle(file)
+        try disk.syncAndDropCache(file)
         try disk.sync(file)
         try disk.allocate(file, count: 1)
         try disk.make("/data/b", [1])
@@ -163,9 +163,9 @@ import WAL
         let counters = disk.counters
         #expect(counters.reads == 1 && counters.bytesRead == 100)
         #expect(counters.writes == 2 && counters.bytesWritten == 301)
-        #expect(counters.syncs == 2 && counters.folderSyncs == 1)
+        #expect(counters.syncs == 2 && counters.directorySyncs == 1)
         #expect(counters.allocations == 1 && counters.creates == 1 && counters.opens == 2)
-        #expect(counters.renames == 1 && counters.removes == 1 && counters.looks == 1)
+        #expect(counters.renames == 1 && counters.removes == 1 && counters.metadataReads == 1)
         #expect(disk.changes == 9)
     }
 }

@@ -38,7 +38,7 @@ func errorCode(_ body: () throws(DiskError) -> Void) -> Int32? {
 
 /// Returns a disk with a durable eight-sector file at `/data/a.log`.
 func diskWithFile(seed: UInt64 = 1) -> (disk: SimulatedDisk, file: DiskFile) {
-    let disk = SimulatedDisk(seed: seed, folders: ["/data"])
+    let disk = SimulatedDisk(seed: seed, directories: ["/data"])
     disk.put("/data/a.log", patternBytes(4096))
     guard let file = try? disk.open("/data/a.log") else { fatalError("it was just put there") }
     return (disk, file)

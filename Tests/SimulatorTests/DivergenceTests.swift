@@ -10,7 +10,7 @@ import Testing
         private var hasActed = false
 
         func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
-            guard !hasActed, case .turn = step.what, simulation.phase == .liveness else { return }
+            guard !hasActed, case .turn = step.payload, simulation.phase == .liveness else { return }
             hasActed = true
             simulation.nodes[0].core?.injectDivergence(1)
         }
@@ -20,19 +20,19 @@ import Testing
         var reduction = Reduction()
         reduction.safety = .milliseconds(500)
         var plan = Plan(seed: seed, profile: .lite, nodes: nodes, reduction: reduction)
-        (plan.faults, plan.core) = ([], Array(0..<nodes))
+        (plan.faults, plan.healthyNodes) = ([], Array(0..<nodes))
         return plan
     }
 
     @Test(arguments: [4, 8, 12] as [UInt64]) func `exactly the diverged replica is taken out`(seed: UInt64) {
-        let simulation = Simulation(plan: plan(seed: seed), observers: [Chronicler(seed: seed)])
+        let simulation = Simulation(plan: plan(seed: seed), observers: [InvariantChecker(seed: seed)])
         #expect(simulation.run().violation == nil)
         #expect(simulation.nodes.count { $0.hasDiverged } == 1)
         #expect(simulation.nodes.allSatisfy { $0.hasDiverged == ($0.core?.outOfService != nil) })
     }
 
     @Test func `of two replicas neither is`() {
-        let simulation = Simulation(plan: plan(seed: 4, nodes: 2), observers: [Chronicler(seed: 4)])
+        let simulation = Simulation(plan: plan(seed: 4, nodes: 2), observers: [InvariantChecker(seed: 4)])
         #expect(simulation.run().violation == nil)
         #expect(simulation.nodes.contains { $0.core?.consistency.undecided != nil })
         #expect(simulation.nodes.allSatisfy { $0.core?.outOfService == nil })
@@ -40,7 +40,7 @@ import Testing
 
     @Test func `digests of healthy replicas that differ are a violation`() {
         let others = Set(standardInvariants.map(\.name)).subtracting(["I70"])
-        let observers: [any Observer] = [Vandal(), Chronicler(seed: 4, without: others)]
+        let observers: [any Observer] = [Vandal(), InvariantChecker(seed: 4, without: others)]
         #expect(Simulation(plan: plan(seed: 4), observers: observers).run().violation?.invariant == "I70")
     }
 }

@@ -26,7 +26,7 @@ import Testing
         for seed in UInt64(1000)..<1008 {
             let outcome = Simulation(plan: Plan(seed: seed, profile: .lite)).run()
             #expect(outcome.violation == nil, "seed \(seed)")
-            #expect(outcome.statistics.answered > 0, "seed \(seed)")
+            #expect(outcome.statistics.completed > 0, "seed \(seed)")
         }
     }
 
@@ -42,7 +42,7 @@ import Testing
             let plan = Plan(seed: UInt64(count), profile: .lite, nodes: count)
             let outcome = Simulation(plan: plan).run()
             #expect(outcome.violation == nil, "\(count) nodes")
-            #expect(outcome.statistics.answered > 0)
+            #expect(outcome.statistics.completed > 0)
         }
     }
 
@@ -50,7 +50,7 @@ import Testing
         // A fake invariant that fails when a node loses power while a client is waiting.
         final class Alarm: Observer {
             func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
-                guard case .died(let node, .power) = step.what else { return }
+                guard case .died(let node, .power) = step.payload else { return }
                 throw Violation(invariant: "test", details: "n\(node + 1)")
             }
         }
@@ -80,8 +80,8 @@ import Testing
     }
 
     @Test func `what is due comes in the order of time, then of arrival`() {
-        var queue = EventQueue<Due>()
-        var random = SeededGenerator(seed: 7)
+        var queue = EventQueue<ScheduledEvent>()
+        var random = SeededRandom(seed: 7)
         var expected: [(time: Int64, number: Int)] = []
         for number in 0..<2000 {
             let time = Int64(random.below(300))
@@ -90,20 +90,20 @@ import Testing
         }
         expected.sort { ($0.time, $0.number) < ($1.time, $1.number) }
         for (time, number) in expected {
-            guard let (at, due) = queue.take(), case .fault(let found) = due else {
+            guard let (at, due) = queue.popFirst(), case .fault(let found) = due else {
                 Issue.record("the queue is empty too soon")
                 return
             }
             #expect(at == time && Int(found) == number)
         }
-        #expect(queue.take() == nil)
+        #expect(queue.popFirst() == nil)
     }
 
     @Test func `draws stay within their bounds`() {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         var small = 0
         for _ in 0..<20_000 {
-            let number = random.magnitude(1...10_000)
+            let number = random.logUniform(1...10_000)
             #expect((1...10_000).contains(number))
             if number < 100 { small += 1 }
             #expect((5...7).contains(random.number(in: 5...7)))
@@ -115,16 +115,16 @@ import Testing
         var sum: Int64 = 0
         for _ in 0..<20_000 { sum += random.exponential(.milliseconds(1)).nanoseconds }
         #expect((900_000...1_100_000).contains(sum / 20_000))
-        #expect(random.magnitude(3...3) == 3)
+        #expect(random.logUniform(3...3) == 3)
     }
 
     @Test func `a clock that drifts comes to an instant when it shows it`() {
         for millionths in [0, 1, -1, 50_000, -50_000] {
-            var clock = NodeClock(origin: 123_456_789, millionths: millionths, wallOffset: 5)
+            var clock = NodeClock(origin: 123_456_789, driftPPM: millionths, wallOffset: 5)
             for moment in [Int64(0), 1, 999, 1_000_000_000, 86_400_000_000_000] {
                 let shown = clock.now(moment)
                 let time = clock.time(of: shown)
-                #expect(time.map { clock.own($0) >= shown.nanoseconds } == true)
+                #expect(time.map { clock.localTime($0) >= shown.nanoseconds } == true)
                 #expect(time.map { $0 <= moment } == true)
             }
             clock.setRate(1000, at: 5_000_000)

@@ -16,17 +16,18 @@ import WAL
         let seeds: ClosedRange<UInt64>
         let make: @Sendable (inout Plan) -> Void
         /// The coverage mark that at least one run must reach.
-        let mark: Mark
+        let mark: CoverageMark
         /// The time by which every run must end.
         var latest = Instant.zero + .seconds(60)
     }
 
     private static func fault(_ milliseconds: Int, lasts: Int = 0, _ action: FaultAction) -> PlannedFault {
         PlannedFault(
-            number: 0, at: .zero + .milliseconds(milliseconds), lasts: .milliseconds(lasts), action: action)
+            number: 0, at: .zero + .milliseconds(milliseconds), duration: .milliseconds(lasts), action: action
+        )
     }
 
-    private static let rush = fault(300, lasts: 3500, .rush(factor: 12, impatient: false, nil))
+    private static let rush = fault(300, lasts: 3500, .loadSpike(factor: 12, impatient: false, nil))
 
     /// Small segments and a checkpoint every few entries.
     private static func press(_ plan: inout Plan) {
@@ -66,7 +67,7 @@ import WAL
                 for number in 0..<6 {
                     let node = Target.node(number % 3)
                     let at = 600 + 500 * number
-                    let death = FaultAction.dieAtOperation(node, operations: 3 * number, power: false)
+                    let death = FaultAction.crashAtOperation(node, operations: 3 * number, power: false)
                     plan.faults.append(fault(at, lasts: 20, death))
                     plan.faults.append(fault(at + 300, lasts: 50, .powerCut(node)))
                 }
@@ -107,9 +108,9 @@ import WAL
             seeds: 1...4,
             make: { plan in
                 press(&plan)
-                plan.core = [0, 2]
-                plan.fragile = [0]
-                for place in plan.clients.indices { plan.clients[place].home = 2 * (place % 2) }
+                plan.healthyNodes = [0, 2]
+                plan.damageableNodes = [0]
+                for index in plan.clients.indices { plan.clients[index].home = 2 * (index % 2) }
                 plan.faults = [
                     rush,
                     fault(400, lasts: 3000, .partition(.isolate(.node(2), sends: true, hears: true))),
@@ -122,17 +123,17 @@ import WAL
 
     @Test(arguments: stories)
     func `a run that failed once passes`(story: Story) {
-        var marks = MarkCounts()
+        var marks = CoverageTotals()
         for seed in story.seeds {
             var reduction = Reduction()
             reduction.safety = .seconds(4)
             var plan = Plan(seed: seed, profile: .lite, reduction: reduction)
-            plan.core = [0, 1, 2]
-            (plan.endsWithTransfer, plan.endsWithCut) = (false, false)
-            for place in plan.clients.indices { plan.clients[place].home = place % 3 }
+            plan.healthyNodes = [0, 1, 2]
+            (plan.endsWithTransfer, plan.endsWithLinkCut) = (false, false)
+            for index in plan.clients.indices { plan.clients[index].home = index % 3 }
             story.make(&plan)
             plan.faults.sort { $0.at < $1.at }
-            let chronicler = Chronicler(seed: seed)
+            let chronicler = InvariantChecker(seed: seed)
             let outcome = Simulation(plan: plan, observers: [chronicler]).run()
             marks.merge(chronicler.marks)
             let violation = outcome.violation

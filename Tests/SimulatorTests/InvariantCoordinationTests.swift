@@ -14,16 +14,18 @@ struct CoordinationScript {
     /// The leader's wall-clock time.
     var time = WallTime(milliseconds: 0)
 
-    mutating func apply(_ operation: Store.Operation, once: OnceKey? = nil) throws -> StoreGhost.Applied {
+    mutating func apply(_ operation: Store.Operation, once: IdempotencyKey? = nil) throws
+        -> StoreGhost.Applied
+    {
         index = index.next
         let id = RequestID(high: 0, low: index.rawValue)
         let command = Command(
-            requestID: id, time: time, operation: operation, once: once)
+            requestID: id, time: time, operation: operation, idempotencyKey: once)
         let outcome = keyspace.apply(command, index: index, term: Term(1))
-        let entry = EntryBook.Known(
+        let entry = EntryRegistry.RecordedEntry(
             term: Term(1), previousTerm: .zero, content: 0, chain: 0, kind: .command,
-            payload: command.encode(), made: .zero)
-        let ghost = try #require(CoordinationGhost(of: entry, keyspace.takeNews(), keyspace))
+            payload: command.encode(), createdAt: .zero)
+        let ghost = try #require(CoordinationGhost(of: entry, keyspace.takeNotifications(), keyspace))
         return StoreGhost.Applied(
             state: Fingerprint(keyspace), request: id, outcome: outcome, kind: .command, coordination: ghost)
     }
@@ -31,10 +33,10 @@ struct CoordinationScript {
 
 /// Deliberately violates each invariant about leases, locks, queues and outcomes.
 struct InvariantCoordinationTests {
-    private let lock = SeatName(.lock, "k")
+    private let lock = LockID(.lock, "k")
 
-    private func acquire(_ owner: String, _ mode: SeatMode, wait: Int64 = 0) -> Store.Operation {
-        .act(AcquireLock(SeatRequest(lock, owner: owner, mode: mode, wait: wait)))
+    private func acquire(_ owner: String, _ mode: LockMode, wait: Int64 = 0) -> Store.Operation {
+        .act(AcquireLock(LockRequest(lock, owner: owner, mode: mode, wait: wait)))
     }
 
     private func entry(_ index: UInt64, _ operation: Store.Operation) -> Entry {
@@ -45,30 +47,30 @@ struct InvariantCoordinationTests {
     }
 
     /// Grants a one-second lease in entry 2 and fires its timer in entry 3, after the given delay.
-    private func expire(after milliseconds: Int, _ listener: any FactListener) throws -> Scene {
+    private func expire(after milliseconds: Int, _ listener: any SimulationEventListener) throws -> Scene {
         let scene = try Scene(listener)
         try scene.elect(0, term: 1)
         let opening = Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])
         try scene.commit([opening], by: 0)
-        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
+        let grant = GrantLease(LeaseSettings(id: "L", timeToLive: 1_000))
         try scene.commit([entry(2, .act(grant))], by: 0)
-        let timer = try #require(scene.chronicle.store.keyspace.lease("L")).timer
-        scene.chronicle.time = scene.chronicle.time + .milliseconds(milliseconds)
+        let timer = try #require(scene.observations.store.keyspace.lease("L")).timer
+        scene.observations.time = scene.observations.time + .milliseconds(milliseconds)
         try scene.commit([entry(3, .coordinate(.timers(.fire(term: Term(1), [timer]))))], by: 0)
-        #expect(scene.chronicle.store.keyspace.lease("L") == nil)
+        #expect(scene.observations.store.keyspace.lease("L") == nil)
         return scene
     }
 
     @Test func `I37: a lease that ends before its time`() throws {
-        _ = try expire(after: 960, NothingEndsEarly())
-        expectViolation("I37") { _ = try self.expire(after: 940, NothingEndsEarly()) }
+        _ = try expire(after: 960, NoEarlyExpiry())
+        expectViolation("I37") { _ = try self.expire(after: 940, NoEarlyExpiry()) }
     }
 
     @Test func `I38: a node that does not measure a timer`() throws {
-        let invariant = TimersRunOut()
+        let invariant = TimersFire()
         let scene = try Scene(invariant)
         var keyspace = Keyspace()
-        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
+        let grant = GrantLease(LeaseSettings(id: "L", timeToLive: 1_000))
         let command = Command(
             requestID: .none, time: WallTime(milliseconds: 0), operation: .act(grant))
         _ = keyspace.apply(command, index: LogIndex(1), term: Term(1))
@@ -80,10 +82,10 @@ struct InvariantCoordinationTests {
 
     @Test func `I42: two holders, one who was overtaken, and a token that does not grow`() throws {
         var script = CoordinationScript()
-        let invariant = HoldersByTheRules()
-        func judge(_ applied: StoreGhost.Applied, _ invariant: HoldersByTheRules) throws {
+        let invariant = LocksMatchModel()
+        func judge(_ applied: StoreGhost.Applied, _ invariant: LocksMatchModel) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         let first = try script.apply(acquire("a", .read))
         try judge(first, invariant)
@@ -91,24 +93,24 @@ struct InvariantCoordinationTests {
         var last = try script.apply(acquire("b", .read, wait: 1_000))
         // Pretend that the reader skipped ahead of the writer.
         let good = try #require(last.coordination)
-        last.coordination?.seats[0].waiters.removeLast()
+        last.coordination?.locks[0].waiters.removeLast()
         expectViolation("I42") { try judge(last, invariant) }
         // Pretend that the first holder was granted the lock again with the same token.
-        let other = HoldersByTheRules()
+        let other = LocksMatchModel()
         try judge(first, other)
-        let token = try #require(first.coordination?.seats[0].holders.first?.token)
+        let token = try #require(first.coordination?.locks[0].holders.first?.token)
         var again = CoordinationScript()
         _ = try again.apply(acquire("a", .read))
         let released = try again.apply(.act(ReleaseLock(lock, token: token)))
         try judge(released, other)
         expectViolation("I42") { try judge(first, other) }
-        #expect(good.seats[0].waiters.count == 2)
+        #expect(good.locks[0].waiters.count == 2)
     }
 
     @Test func `I42: keys that stay when their lease has ended`() throws {
         var script = CoordinationScript()
-        let invariant = HoldersByTheRules()
-        let terms = LeaseTerms(id: "L", timeToLive: 1_000)
+        let invariant = LocksMatchModel()
+        let terms = LeaseSettings(id: "L", timeToLive: 1_000)
         let steps: [Store.Operation] = [
             .act(GrantLease(terms)),
             .leasedPut(
@@ -117,34 +119,34 @@ struct InvariantCoordinationTests {
         for step in steps {
             let applied = try script.apply(step)
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         let applied = try script.apply(.act(RevokeLease(id: "L")))
         var ghost = try #require(applied.coordination)
         #expect(ghost.keys.isEmpty && ghost.leases.isEmpty)
         ghost.keys[Array("x1".utf8)] = .some(nil)
-        expectViolation("I42") { try invariant.judge(applied, ghost, term: Term(1), script.index) }
+        expectViolation("I42") { try invariant.check(applied, ghost, term: Term(1), script.index) }
     }
 
     @Test func `I47: a message that is lost, or handed out after it was acknowledged`() throws {
         var script = CoordinationScript()
-        let invariant = MessagesAreKept()
+        let invariant = QueueDelivery()
         func judge(_ applied: StoreGhost.Applied) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         try judge(try script.apply(.act(Enqueue { ($0.queue, $0.message.body) = ("q", [1]) })))
         let receive = ReceiveMessages { ($0.queue, $0.visibility) = ("q", 1_000) }
         let received = try script.apply(.act(receive))
         try judge(received)
-        guard let receipt = received.outcome?.given(ReceivedMessages.self)?.items.first?.receipt else {
+        guard let receipt = received.outcome?.output(ReceivedMessages.self)?.items.first?.receipt else {
             Issue.record("nothing was received")
             return
         }
         let done = try script.apply(
             .act(AcknowledgeMessage { ($0.queue, $0.receipt) = ("q", receipt) }))
         var lost = done
-        lost.outcome = .refused(.coordination(.queue(.receiptExpired(receipt))))
+        lost.outcome = .rejected(.coordination(.queue(.receiptExpired(receipt))))
         expectViolation("I47") { try judge(lost) }
         try judge(done)
         expectViolation("I47") { try judge(received) }
@@ -152,11 +154,11 @@ struct InvariantCoordinationTests {
 
     @Test func `I48: a request that is carried out again, or answered with something else`() throws {
         var script = CoordinationScript()
-        let invariant = OnceMeansOnce()
-        let once = OnceKey(key: "a", fingerprint: 1)
+        let invariant = IdempotencyHolds()
+        let once = IdempotencyKey(key: "a", fingerprint: 1)
         let add = Store.Operation.increment(key: Array("xn".utf8), by: 1)
         func judge(_ applied: StoreGhost.Applied, _ outcome: Outcome?, after before: Fingerprint) throws {
-            try invariant.look(once, try #require(outcome), applied, before, script.index)
+            try invariant.check(once, try #require(outcome), applied, before, script.index)
         }
         let first = try script.apply(add, once: once)
         try judge(first, first.outcome, after: Fingerprint())
@@ -164,24 +166,24 @@ struct InvariantCoordinationTests {
         try judge(second, second.outcome, after: first.state)
         expectViolation("I48") { try judge(second, second.outcome, after: Fingerprint()) }
         expectViolation("I48") { try judge(second, first.outcome, after: first.state) }
-        let other = Outcome.replayed(.refused(.overflow), original: first.request)
+        let other = Outcome.replayed(.rejected(.overflow), original: first.request)
         expectViolation("I48") { try judge(second, other, after: first.state) }
     }
 
     @Test func `I49: a request that is carried out although it was cancelled`() throws {
-        let scene = try Scene(CancelledIsNeverDone())
+        let scene = try Scene(CancelledIsNeverApplied())
         try scene.elect(0, term: 1)
         let opening = Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])
         let id = RequestID(high: 9 << 16, low: 99)
         let cancel = entry(2, .coordinate(.cancel(.id(id))))
         try scene.commit([opening, cancel], by: 0)
-        var applied = try #require(scene.chronicle.store.applied(at: LogIndex(2)))
+        var applied = try #require(scene.observations.store.applied(at: LogIndex(2)))
         applied.request = id
-        applied.outcome = .refused(.cancelled)
-        let invariant = CancelledIsNeverDone()
-        try invariant.take(.grown(0, from: LogIndex(1), upTo: LogIndex(2)), scene.chronicle)
-        try invariant.look(applied, LogIndex(3), scene.chronicle)
-        applied.outcome = .refused(.overflow)
-        expectViolation("I49") { try invariant.look(applied, LogIndex(3), scene.chronicle) }
+        applied.outcome = .rejected(.cancelled)
+        let invariant = CancelledIsNeverApplied()
+        try invariant.handle(.firstCommitted(0, from: LogIndex(1), upTo: LogIndex(2)), scene.observations)
+        try invariant.check(applied, LogIndex(3), scene.observations)
+        applied.outcome = .rejected(.overflow)
+        expectViolation("I49") { try invariant.check(applied, LogIndex(3), scene.observations) }
     }
 }

@@ -10,27 +10,27 @@ import WAL
 
 /// Satisfies and violates each invariant about disks and bounds, using the real log on a simulated disk.
 struct InvariantDiskTests {
-    private func settings(_ place: Int) -> RestoreSettings {
+    private func settings(_ index: Int) -> RestoreSettings {
         var settings = RestoreSettings(
-            dataDirectory: "/data/n", nodeName: "n\(place + 1)", cluster: ClusterID(7),
-            voters: (1...3).map { NodeID($0) }, options: Raft.Options(id: NodeID(UInt64(place) + 1)))
+            dataDirectory: "/data/n", nodeName: "n\(index + 1)", cluster: ClusterID(7),
+            voters: (1...3).map { NodeID($0) }, options: Raft.Options(id: NodeID(UInt64(index) + 1)))
         settings.logLimits = WAL.Limits(segmentBytes: 4096, spareSliceBytes: 4096)
         return settings
     }
 
     /// Returns three nodes with disks. If `isHonest`, everything reported as durable really is.
-    private func scene(_ invariant: any FactListener, isHonest: Bool) throws -> Scene {
+    private func scene(_ invariant: any SimulationEventListener, isHonest: Bool) throws -> Scene {
         let scene = try Scene(invariant)
         try scene.elect(0, term: 1)
         let entries = [entry(1, 1), put(2, 1, request: 1)]
         try scene.commit(entries, by: 0)
-        for place in 0..<3 {
-            let disk = SimulatedDisk(seed: UInt64(place) + 1, folders: ["/data"])
-            var restored = try restore(settings(place), disk: disk, seed: 1, now: .zero)
+        for index in 0..<3 {
+            let disk = SimulatedDisk(seed: UInt64(index) + 1, directories: ["/data"])
+            var restored = try restore(settings(index), disk: disk, seed: 1, now: .zero)
             try restored.log.append(
                 hardState: HardState(term: Term(1), vote: NodeID(1), commit: .zero), entries: entries)
-            if isHonest || place == 2 { try restored.log.sync() }
-            scene.source.machines[place] = (disk, settings(place))
+            if isHonest || index == 2 { try restored.log.sync() }
+            scene.source.machines[index] = (disk, settings(index))
         }
         return scene
     }
@@ -38,11 +38,11 @@ struct InvariantDiskTests {
     @Test func `I17: an answered write that a power failure would undo`() throws {
         let outcome = Outcome.put(
             PutOutcome(revision: Revision(2), createRevision: Revision(2), version: 1))
-        let answered = Fact.client(0, .answered(token: 1, RequestID(high: 0, low: 1), outcome))
+        let responded = SimulationEvent.client(0, .applied(token: 1, RequestID(high: 0, low: 1), outcome))
         let honest = try scene(DurableBeforeAcknowledged(seed: 1), isHonest: true)
-        for _ in 0..<100 { try honest.tell(answered) }
+        for _ in 0..<100 { try honest.tell(responded) }
         let lying = try scene(DurableBeforeAcknowledged(seed: 1), isHonest: false)
-        expectViolation("I17") { for _ in 0..<100 { try lying.tell(answered) } }
+        expectViolation("I17") { for _ in 0..<100 { try lying.tell(responded) } }
     }
 
     @Test func `I44: what was said to be durable is not on the disk`() throws {
@@ -50,7 +50,7 @@ struct InvariantDiskTests {
         for _ in 0..<1000 { try honest.tell(.durable(0)) }
         let lying = try scene(NothingDurableIsLost(seed: 1), isHonest: false)
         expectViolation("I44") { for _ in 0..<1000 { try lying.tell(.durable(0)) } }
-        lying.node(0).isInjured = true
+        lying.node(0).hasSilentDiskFault = true
         for _ in 0..<1000 { try lying.tell(.durable(0)) }
     }
 
@@ -59,7 +59,7 @@ struct InvariantDiskTests {
         try scene.turn(0, term: 1, vote: 2, entries: [entry(1, 1), entry(2, 1)])
         try scene.sync(0)
         try scene.turn(0, entries: [entry(3, 1), entry(4, 1)])
-        try scene.chronicle.dies(scene.node(0), .power)
+        try scene.observations.recordDeath(scene.node(0), .power)
         func start(upTo last: UInt64, vote: UInt64? = 2) throws {
             var state = NodeState()
             state.term = Term(1)
@@ -68,8 +68,8 @@ struct InvariantDiskTests {
             let node = scene.node(0)
             let (disk, pending) = (node.disk, node.pending)
             defer { (node.disk, node.pending) = (disk, pending) }
-            let log = scene.chronicle.recall(base: .origin, upTo: LogIndex(last)) { _ in Term(1) }
-            try scene.chronicle.starts(node, state, log: log)
+            let log = scene.observations.recoveredLog(base: .origin, upTo: LogIndex(last)) { _ in Term(1) }
+            try scene.observations.recordStart(node, state, log: log)
         }
         // Any prefix of the writes in flight may survive.
         for last in 2...4 { try start(upTo: UInt64(last)) }
@@ -79,11 +79,11 @@ struct InvariantDiskTests {
 
     @Test func `I45: something durable after a failed sync, or a process that goes on`() throws {
         let scene = try Scene(FailedSyncsAreFinal())
-        let disk = SimulatedDisk(seed: 1, folders: ["/data", "/data/log"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data", "/data/log"])
         scene.source.machines[0] = (disk, settings(0))
         try scene.tell(.started(0))
         let good = LogTurn(
-            node: 0, life: 1, commands: [], reports: [.persisted(sequence: 1, thenSend: [])])
+            node: 0, incarnation: 1, commands: [], reports: [.persisted(sequence: 1, thenSend: [])])
         try scene.tell(.disk(0, good))
         func failToSync(_ path: String) throws {
             disk.inject(.syncErrorKept)
@@ -95,27 +95,27 @@ struct InvariantDiskTests {
         try scene.tell(.disk(0, good))
         try scene.tell(.disk(0, good))
         try failToSync("/data/log/a.log")
-        try scene.tell(.disk(0, LogTurn(node: 0, life: 1, commands: [], reports: [])))
+        try scene.tell(.disk(0, LogTurn(node: 0, incarnation: 1, commands: [], reports: [])))
         try scene.tell(.tick)
         expectViolation("I45") { try scene.tell(.disk(0, good)) }
-        scene.chronicle.time = .zero + .seconds(61)
+        scene.observations.time = .zero + .seconds(61)
         expectViolation("I45") { try scene.tell(.tick) }
     }
 
     @Test func `I46: a write taken, or its refusal left open, while the disk is full`() throws {
-        let scene = try Scene(FullDisksRefuse())
+        let scene = try Scene(FullDisksRejectWrites())
         let write = Write(
             token: 3, requestID: RequestID(high: 0, low: 3), operation: .increment(key: [1], by: 1),
             deadline: .never)
-        let refusal = { (reason: WriteRefusal) in
-            Fact.client(0, .refused(token: 3, RequestID(high: 0, low: 3), reason))
+        let rejection = { (reason: WriteRejection) in
+            SimulationEvent.client(0, .rejected(token: 3, RequestID(high: 0, low: 3), reason))
         }
-        try scene.turn(0, hears: [.event(0, .write(write))])
-        try scene.turn(0) { $0.refusesWrites = true }
-        try scene.turn(0, hears: [.event(0, .write(write))], says: [refusal(.storageFull)])
-        expectViolation("I46") { try scene.turn(0, hears: [.event(0, .write(write))]) }
+        try scene.turn(0, inputs: [.event(0, .write(write))])
+        try scene.turn(0) { $0.rejectsWrites = true }
+        try scene.turn(0, inputs: [.event(0, .write(write))], outputs: [rejection(.storageFull)])
+        expectViolation("I46") { try scene.turn(0, inputs: [.event(0, .write(write))]) }
         expectViolation("I46") {
-            try scene.turn(0, hears: [.event(0, .write(write))], says: [refusal(.unknown)])
+            try scene.turn(0, inputs: [.event(0, .write(write))], outputs: [rejection(.unknown)])
         }
     }
 
@@ -137,10 +137,10 @@ struct InvariantDiskTests {
         #expect(standardInvariants.allSatisfy { $0.promise.hasSuffix(".") })
         let all = allInvariants(seed: 1)
         let source = ScriptedNodes(count: 3)
-        let chronicle = Chronicle(count: 3, listeners: all)
-        chronicle.source = source
-        for node in chronicle.nodes { try chronicle.starts(node, NodeState(), log: LogGhost()) }
-        try chronicle.tell(.tick, .tick)
-        try chronicle.tell(.ended, .ended)
+        let observations = ClusterObservations(count: 3, listeners: all)
+        observations.source = source
+        for node in observations.nodes { try observations.recordStart(node, NodeState(), log: LogGhost()) }
+        try observations.emit(.tick, .tick)
+        try observations.emit(.ended, .ended)
     }
 }

@@ -6,7 +6,7 @@ import Testing
 
 /// Satisfies and violates each election invariant.
 struct InvariantElectionTests {
-    private func grant(_ from: Int, _ to: Int, _ term: UInt64, isPreVote: Bool = false) -> Fact {
+    private func grant(_ from: Int, _ to: Int, _ term: UInt64, isPreVote: Bool = false) -> SimulationEvent {
         .sent(
             from,
             message(from, to, term, .voteResponse(VoteResponse(granted: true, isPreVote: isPreVote))))
@@ -28,10 +28,10 @@ struct InvariantElectionTests {
     }
 
     @Test func `I2: a term, a commit index, a revision that goes back`() throws {
-        let scene = try Scene(TermsNeverGoBack())
+        let scene = try Scene(MonotonicTerms())
         try scene.turn(0, term: 3)
         expectViolation("I2") { try scene.turn(0, term: 2) }
-        let other = try Scene(TermsNeverGoBack())
+        let other = try Scene(MonotonicTerms())
         try other.elect(0, term: 1)
         try other.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
         expectViolation("I2") { try other.turn(1) { $0.commit = LogIndex(1) } }
@@ -39,17 +39,17 @@ struct InvariantElectionTests {
     }
 
     @Test func `I2: a durable term forgotten by a restart`() throws {
-        let scene = try Scene(TermsNeverGoBack())
+        let scene = try Scene(MonotonicTerms())
         try scene.turn(0, term: 3)
         try scene.sync(0)
         try scene.turn(0, term: 4)
-        try scene.chronicle.dies(scene.node(0), .power)
+        try scene.observations.recordDeath(scene.node(0), .power)
         var state = NodeState()
         state.term = Term(3)
-        try scene.chronicle.starts(scene.node(0), state, log: LogGhost())
-        try scene.chronicle.dies(scene.node(0), .power)
+        try scene.observations.recordStart(scene.node(0), state, log: LogGhost())
+        try scene.observations.recordDeath(scene.node(0), .power)
         state.term = Term(2)
-        expectViolation("I2") { try scene.chronicle.starts(scene.node(0), state, log: LogGhost()) }
+        expectViolation("I2") { try scene.observations.recordStart(scene.node(0), state, log: LogGhost()) }
     }
 
     @Test func `I3: a second vote, a vote taken back, a vote told before it is durable`() throws {
@@ -61,20 +61,20 @@ struct InvariantElectionTests {
         expectViolation("I3") { try scene.tell(self.grant(0, 2, 1)) }
         expectViolation("I3") { try scene.turn(0, term: 1, vote: 3) }
         // A candidate's request is a vote for itself.
-        expectViolation("I3") { try scene.turn(1, says: [.sent(1, self.request(1, 2, 1))]) }
+        expectViolation("I3") { try scene.turn(1, outputs: [.sent(1, self.request(1, 2, 1))]) }
     }
 
     @Test func `I4: a vote for a candidate that is behind, or that has not asked`() throws {
-        let scene = try Scene(VotesForTheUpToDate())
+        let scene = try Scene(ElectionRestriction())
         try scene.turn(0, entries: [entry(1, 1), entry(2, 1)])
         let long = request(1, 0, 2, last: position(2, 1))
-        try scene.turn(0, hears: [.received(0, long)], term: 2, vote: 2)
+        try scene.turn(0, inputs: [.received(0, long)], term: 2, vote: 2)
         let short = request(2, 0, 3, last: position(1, 1))
-        expectViolation("I4") { try scene.turn(0, hears: [.received(0, short)], term: 3, vote: 3) }
+        expectViolation("I4") { try scene.turn(0, inputs: [.received(0, short)], term: 3, vote: 3) }
         // Longer, but of an earlier term.
         try scene.turn(0, entries: [entry(3, 4)])
         let old = request(2, 0, 5, last: position(9, 3))
-        expectViolation("I4") { try scene.turn(0, hears: [.received(0, old)], term: 5, vote: 3) }
+        expectViolation("I4") { try scene.turn(0, inputs: [.received(0, old)], term: 5, vote: 3) }
         expectViolation("I4") { try scene.turn(0, term: 6, vote: 2) }
     }
 
@@ -87,11 +87,11 @@ struct InvariantElectionTests {
 
     @Test func `I6: a pre-vote that changes the term`() throws {
         let scene = try Scene(PreVotesChangeNothing())
-        let asked = Fact.received(0, request(1, 0, 2, isPreVote: true))
-        try scene.turn(0, hears: [asked])
-        try scene.turn(0, hears: [asked, .received(0, request(1, 0, 2))], term: 2, vote: 2)
-        expectViolation("I6") { try scene.turn(0, hears: [asked], term: 3) }
-        expectViolation("I6") { try scene.turn(0, hears: [asked]) { $0.leader = NodeID(2) } }
+        let requested = SimulationEvent.received(0, request(1, 0, 2, isPreVote: true))
+        try scene.turn(0, inputs: [requested])
+        try scene.turn(0, inputs: [requested, .received(0, request(1, 0, 2))], term: 2, vote: 2)
+        expectViolation("I6") { try scene.turn(0, inputs: [requested], term: 3) }
+        expectViolation("I6") { try scene.turn(0, inputs: [requested]) { $0.leader = NodeID(2) } }
     }
 
     @Test func `I7: elected without a quorum of durable votes, or without being a voter`() throws {
@@ -108,9 +108,9 @@ struct InvariantElectionTests {
     }
 
     @Test func `I8: a dead node speaks`() throws {
-        let scene = try Scene(TheDeadAreSilent())
+        let scene = try Scene(StoppedNodesAreSilent())
         try scene.turn(0)
-        try scene.chronicle.dies(scene.node(0), .killed)
+        try scene.observations.recordDeath(scene.node(0), .killed)
         expectViolation("I8") { try scene.turn(0) }
         scene.node(1).isPaused = true
         expectViolation("I8") { try scene.tell(self.grant(1, 2, 1)) }
@@ -162,7 +162,7 @@ struct InvariantElectionTests {
     }
 
     @Test func `transfer: a leader that hands over and goes on writing`() throws {
-        let scene = try Scene(TransfersHoldWrites())
+        let scene = try Scene(TransferBlocksWrites())
         try scene.elect(0, term: 1)
         try scene.turn(0, entries: [entry(2, 1)]) { $0.transferTarget = NodeID(2) }
         try scene.turn(0)
@@ -170,7 +170,7 @@ struct InvariantElectionTests {
     }
 
     @Test func `quorum: a leader that hears nobody and goes on`() throws {
-        let scene = try Scene(LeadersHearQuorums())
+        let scene = try Scene(LeadersCheckQuorum())
         scene.source.leadingSince = .zero
         scene.source.peers[0] = [2, 3].map {
             PeerView(

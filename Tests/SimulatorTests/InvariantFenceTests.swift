@@ -9,12 +9,12 @@ import Testing
 
 /// Deliberately violates each invariant about fences, barriers, and retries of waiting requests.
 struct InvariantFenceTests {
-    private let lock = SeatName(.lock, "k")
+    private let lock = LockID(.lock, "k")
     private let put = Store.Operation.put(
         key: Array("x1".utf8), value: [1], guard: nil, returnPrevious: false)
 
     private func acquire(_ owner: String, wait: Int64 = 0) -> Store.Operation {
-        .act(AcquireLock(SeatRequest(lock, owner: owner, wait: wait)))
+        .act(AcquireLock(LockRequest(lock, owner: owner, wait: wait)))
     }
 
     private func release(_ token: UInt64) -> Store.Operation {
@@ -34,7 +34,7 @@ struct InvariantFenceTests {
     }
 
     private func token(_ applied: StoreGhost.Applied) throws -> UInt64 {
-        try #require(applied.coordination?.seats.first?.holders.first?.token)
+        try #require(applied.coordination?.locks.first?.holders.first?.token)
     }
 
     @Test
@@ -45,7 +45,7 @@ struct InvariantFenceTests {
         let invariant = FencesHold()
         func judge(_ applied: StoreGhost.Applied, _ before: Fingerprint?) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, before: before, script.index)
+            try invariant.check(applied, ghost, before: before, script.index)
         }
         let first = try script.apply(acquire("a"))
         try judge(first, nil)
@@ -57,12 +57,12 @@ struct InvariantFenceTests {
         }
         try judge(good, first.state)
         var refused = good
-        refused.outcome = .refused(.fenceStale(old, current: old.token))
+        refused.outcome = .rejected(.fenceStale(old, current: old.token))
         expectViolation("I43") { try judge(refused, first.state) }
         try judge(try script.apply(release(old.token)), nil)
         // The write is rejected even though the lock is now free.
         let late = try script.apply(.fenced([old], put))
-        #expect(late.outcome == .refused(.fenceStale(old, current: nil)))
+        #expect(late.outcome == .rejected(.fenceStale(old, current: nil)))
         try judge(late, good.state)
         expectViolation("I43") { try judge(late, first.state) }
         var done = late
@@ -73,7 +73,7 @@ struct InvariantFenceTests {
         let stale = try script.apply(.fenced([old], put))
         try judge(stale, late.state)
         var wrong = stale
-        wrong.outcome = .refused(.fenceStale(old, current: old.token))
+        wrong.outcome = .rejected(.fenceStale(old, current: old.token))
         expectViolation("I43") { try judge(wrong, late.state) }
         wrong.outcome = good.outcome
         expectViolation("I43") { try judge(wrong, late.state) }
@@ -89,8 +89,8 @@ struct InvariantFenceTests {
         let opening = Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])
         let entry = Entry(index: LogIndex(2), term: Term(1), kind: .command, payload: command.encode())
         try scene.commit([opening, entry], by: 0)
-        let outcome = try #require(scene.chronicle.store.applied(at: LogIndex(2))?.outcome)
-        func told(_ outcome: Outcome) -> OperationRecord {
+        let outcome = try #require(scene.observations.store.applied(at: LogIndex(2))?.outcome)
+        func reported(_ outcome: Outcome) -> OperationRecord {
             let fenced = Store.Operation.fenced([Fence(lock, token: 7)], put)
             var record = OperationRecord(
                 number: 0, client: 0, node: 0, action: .write(fenced, forwards: true), invoked: .zero)
@@ -98,18 +98,18 @@ struct InvariantFenceTests {
             record.outcome = .written(outcome)
             return record
         }
-        let refusal = Outcome.refused(.fenceStale(Fence(lock, token: 7), current: nil))
-        try invariant.take(.returned(told(refusal)), scene.chronicle)
-        expectViolation("I43") { try invariant.take(.returned(told(outcome)), scene.chronicle) }
+        let rejection = Outcome.rejected(.fenceStale(Fence(lock, token: 7), current: nil))
+        try invariant.handle(.returned(reported(rejection)), scene.observations)
+        expectViolation("I43") { try invariant.handle(.returned(reported(outcome)), scene.observations) }
     }
 
     @Test func `I48: whoever repeats a request that waits is told how it ended, once it has`() throws {
         var script = CoordinationScript()
-        let invariant = OnceMeansOnce()
-        let once = OnceKey(key: "a", fingerprint: 1)
+        let invariant = IdempotencyHolds()
+        let once = IdempotencyKey(key: "a", fingerprint: 1)
         func judge(_ applied: StoreGhost.Applied, _ outcome: Outcome?, after before: Fingerprint) throws {
-            try invariant.look(once, try #require(outcome), applied, before, script.index)
-            invariant.settle(try #require(applied.coordination).news)
+            try invariant.check(once, try #require(outcome), applied, before, script.index)
+            invariant.settle(try #require(applied.coordination).notifications)
         }
         let holder = try script.apply(acquire("h"))
         let first = try script.apply(acquire("w", wait: 1_000), once: once)
@@ -118,24 +118,24 @@ struct InvariantFenceTests {
         #expect(parked.outcome == .replayed(try #require(first.outcome), original: first.request))
         try judge(parked, parked.outcome, after: first.state)
         let given = try script.apply(release(try token(holder)))
-        invariant.settle(try #require(given.coordination).news)
-        let told = try script.apply(acquire("w", wait: 1_000), once: once)
-        guard case .replayed(.coordinated(.seat(.granted)), _)? = told.outcome else {
-            Issue.record("\(told)")
+        invariant.settle(try #require(given.coordination).notifications)
+        let reported = try script.apply(acquire("w", wait: 1_000), once: once)
+        guard case .replayed(.coordinated(.lock(.granted)), _)? = reported.outcome else {
+            Issue.record("\(reported)")
             return
         }
-        try judge(told, told.outcome, after: given.state)
-        expectViolation("I48") { try judge(told, parked.outcome, after: given.state) }
+        try judge(reported, reported.outcome, after: given.state)
+        expectViolation("I48") { try judge(reported, parked.outcome, after: given.state) }
     }
 
     @Test func `I50: a barrier that opens too early, and one that stays whole when a party is lost`() throws {
         var script = CoordinationScript()
-        let invariant = BarriersByTheRules()
-        func judge(_ applied: StoreGhost.Applied, by invariant: BarriersByTheRules) throws {
-            try invariant.judge(applied, try #require(applied.coordination), term: Term(1), script.index)
+        let invariant = BarriersMatchModel()
+        func judge(_ applied: StoreGhost.Applied, by invariant: BarriersMatchModel) throws {
+            try invariant.check(applied, try #require(applied.coordination), term: Term(1), script.index)
         }
-        let grant = GrantLease(LeaseTerms(id: "L", timeToLive: 1_000))
-        let other = BarriersByTheRules()
+        let grant = GrantLease(LeaseSettings(id: "L", timeToLive: 1_000))
+        let other = BarriersMatchModel()
         for operation in [.act(grant), arrive("p")] {
             let applied = try script.apply(operation)
             try judge(applied, by: invariant)
@@ -149,21 +149,21 @@ struct InvariantFenceTests {
         try judge(try script.apply(arrive("p")), by: invariant)
         let broken = try script.apply(.act(RevokeLease(id: "L")))
         #expect(broken.coordination?.barriers.first?.state.broken == .leaseEnded(member: "q"))
-        var untold = broken
-        untold.coordination?.news.removeAll()
-        expectViolation("I50") { try judge(untold, by: invariant) }
+        var unreported = broken
+        unreported.coordination?.notifications.removeAll()
+        expectViolation("I50") { try judge(unreported, by: invariant) }
     }
 
     @Test func `I50: generations, members that leave together, and a barrier that stays open`() throws {
         var script = CoordinationScript()
-        let invariant = BarriersByTheRules()
+        let invariant = BarriersMatchModel()
         func leave(_ member: String, wait: Int64 = 0) -> Store.Operation {
             .act(LeaveBarrier { ($0.barrier, $0.member, $0.wait) = ("b", member, wait) })
         }
-        func put(_ parties: Int, _ generations: BarrierTerms.Generations = .cyclic) -> Store.Operation {
+        func put(_ parties: Int, _ generations: BarrierSettings.Generations = .cyclic) -> Store.Operation {
             .act(
                 PutBarrier {
-                    ($0.barrier, $0.terms.parties, $0.terms.generations) = ("b", parties, generations)
+                    ($0.barrier, $0.settings.parties, $0.settings.generations) = ("b", parties, generations)
                 })
         }
         let operations: [Store.Operation] = [
@@ -178,16 +178,18 @@ struct InvariantFenceTests {
             put(3),
             .act(DeleteBarrier { $0.barrier = "b" }), leave("q"),
         ]
-        var told: Set<String> = []
+        var reported: Set<String> = []
         for operation in operations {
             let applied = try script.apply(operation)
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
-            if let fate = applied.outcome.flatMap({ BarrierModel.Fate($0) }) {
-                told.insert("\(fate)".prefix { $0 != "(" }.description)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
+            if let fate = applied.outcome.flatMap({ BarrierModel.ExpectedResult($0) }) {
+                reported.insert("\(fate)".prefix { $0 != "(" }.description)
             }
         }
         #expect(
-            told.isSuperset(of: ["waiting", "released", "leaving", "left", "withdrawn", "reset", "refused"]))
+            reported.isSuperset(of: [
+                "waiting", "released", "leaving", "left", "withdrawn", "reset", "refused",
+            ]))
     }
 }

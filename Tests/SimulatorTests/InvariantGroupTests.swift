@@ -19,7 +19,7 @@ struct InvariantGroupTests {
             scene = try Scene(invariant)
             try ask(
                 PutGroup {
-                    ($0.group, $0.partitions, $0.strategy, $0.revocationTime) = ("g", 4, .sticky, 1_000)
+                    ($0.group, $0.partitions, $0.strategy, $0.revocationTimeout) = ("g", 4, .sticky, 1_000)
                 })
         }
 
@@ -28,13 +28,13 @@ struct InvariantGroupTests {
             var record = OperationRecord(
                 number: 0, client: 0, node: 0,
                 action: .write(.act(action), forwards: true), invoked: now)
-            try invariant.take(.invoked(record), scene.chronicle)
+            try invariant.handle(.invoked(record), scene.observations)
             let outcome = try #require(try script.apply(.act(action)).outcome)
             now = now + .milliseconds(1)
             record.outcome = .written(outcome)
             record.returned = now
-            try invariant.take(.returned(record), scene.chronicle)
-            return outcome.given()
+            try invariant.handle(.returned(record), scene.observations)
+            return outcome.output()
         }
 
         mutating func join(_ worker: String, for milliseconds: Int64 = 3_000) throws -> GroupAssignment {
@@ -81,18 +81,18 @@ struct InvariantGroupTests {
         let invariant = HoldersStopInTime()
         let scene = try Scene(invariant)
         var script = CoordinationScript()
-        let office = SeatName(.election, "e")
+        let office = LockID(.election, "e")
         var now = Instant.zero
         func campaign(_ owner: String) throws -> UInt64 {
             let action = Store.Operation.act(
-                AcquireLock(SeatRequest(office, owner: owner, timeToLive: 1_000)))
+                AcquireLock(LockRequest(office, owner: owner, timeToLive: 1_000)))
             var record = OperationRecord(
                 number: 0, client: 0, node: 0, action: .write(action, forwards: true), invoked: now)
             let outcome = try #require(try script.apply(action).outcome)
             record.outcome = .written(outcome)
             record.returned = now
-            try invariant.take(.returned(record), scene.chronicle)
-            guard case .coordinated(.seat(.granted(let grant))) = outcome else { throw Missing() }
+            try invariant.handle(.returned(record), scene.observations)
+            guard case .coordinated(.lock(.granted(let grant))) = outcome else { throw Missing() }
             return grant.token
         }
         let token = try campaign("a")
@@ -108,17 +108,17 @@ struct InvariantGroupTests {
 
     @Test func `I55: a part that is done is handed out again, and another result takes its place`() throws {
         var script = CoordinationScript()
-        let invariant = JobsByTheRules()
+        let invariant = JobsMatchModel()
         func judge(_ applied: StoreGhost.Applied) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         func apply(_ command: any JobAction) throws -> StoreGhost.Applied {
             try script.apply(.act(command))
         }
         let begun = try apply(BeginJob(NewJob(.list([[1], [2]]))))
         try judge(begun)
-        guard case .coordinated(.job(.begun(let id, _)))? = begun.outcome else { throw Missing() }
+        guard case .coordinated(.job(.started(let id, _)))? = begun.outcome else { throw Missing() }
         let claim = try apply(ClaimPart(id, worker: "w"))
         try judge(claim)
         guard case .coordinated(.job(.claimed(let part?)))? = claim.outcome else { throw Missing() }
@@ -139,13 +139,13 @@ struct InvariantGroupTests {
         let invariant = SchedulesKeepTime()
         func judge(_ applied: StoreGhost.Applied) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         let plan = SchedulePlan(try Cron("*/1 * * * *"), NewTask(kind: "a", payload: []))
         let made = try script.apply(.act(PutSchedule("every-minute", plan)))
         try judge(made)
         var timer: UInt64 = 0
-        for case .armed(let number, _) in try #require(made.coordination).news { timer = number }
+        for case .armed(let number, _) in try #require(made.coordination).notifications { timer = number }
         script.time = WallTime(milliseconds: 61_000)
         let fired = try script.apply(.coordinate(.timers(.fire(term: Term(1), [timer]))))
         #expect(fired.coordination?.work?.tasks.count == 1)

@@ -27,10 +27,10 @@ struct InvariantLogTests {
     @Test func `I9: a start with an entry that nobody has made`() throws {
         let scene = try Scene(LogMatching())
         try scene.turn(0, entries: [entry(1, 1)])
-        #expect(scene.chronicle.recall(base: .origin, upTo: LogIndex(1)) { _ in Term(1) } != nil)
-        let log = scene.chronicle.recall(base: .origin, upTo: LogIndex(2)) { _ in Term(1) }
+        #expect(scene.observations.recoveredLog(base: .origin, upTo: LogIndex(1)) { _ in Term(1) } != nil)
+        let log = scene.observations.recoveredLog(base: .origin, upTo: LogIndex(2)) { _ in Term(1) }
         #expect(log == nil)
-        expectViolation("I9") { try scene.chronicle.starts(scene.node(0), NodeState(), log: log) }
+        expectViolation("I9") { try scene.observations.recordStart(scene.node(0), NodeState(), log: log) }
     }
 
     @Test func `I10: a leader that replaces an entry`() throws {
@@ -75,17 +75,17 @@ struct InvariantLogTests {
     }
 
     @Test func `I14: a committed entry removed, an equal entry removed`() throws {
-        let scene = try Scene(CommittedStays())
+        let scene = try Scene(CommittedNeverTruncated())
         try scene.elect(0, term: 1)
         try scene.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
         expectViolation("I14") { try scene.turn(1, entries: [entry(2, 2)]) }
         // The entry is committed, but this node does not know that.
-        let other = try Scene(CommittedStays())
+        let other = try Scene(CommittedNeverTruncated())
         try other.elect(0, term: 1)
         try other.turn(1, entries: [entry(1, 1)])
         try other.turn(0) { $0.commit = LogIndex(1) }
         expectViolation("I14") { try other.turn(1, entries: [entry(1, 2)]) }
-        let equal = try Scene(CommittedStays())
+        let equal = try Scene(CommittedNeverTruncated())
         try equal.turn(0, entries: [entry(1, 1), entry(2, 1)])
         try equal.turn(0, entries: [entry(2, 2)])
         expectViolation("I14") { try equal.turn(0, entries: [entry(1, 1)]) }
@@ -97,37 +97,37 @@ struct InvariantLogTests {
                 id: NodeID(2), isLearner: false, match: LogIndex(match), next: LogIndex(next),
                 state: .replicate, appendsInFlight: 0, lastContact: nil)
         }
-        let scene = try Scene(ProgressIsTrue())
+        let scene = try Scene(MatchIndexIsAccurate())
         try scene.elect(0, term: 1)
         try scene.turn(1, entries: [entry(1, 1)])
-        let answer = Fact.received(0, acknowledgement(1, 0, 1, upTo: 1))
+        let response = SimulationEvent.received(0, acknowledgement(1, 0, 1, upTo: 1))
         scene.source.peers[0] = [peer(1, next: 2)]
-        expectViolation("I15") { try scene.turn(0, hears: [answer]) }
+        expectViolation("I15") { try scene.turn(0, inputs: [response]) }
         try scene.sync(1)
-        let other = try Scene(ProgressIsTrue())
+        let other = try Scene(MatchIndexIsAccurate())
         try other.elect(0, term: 1)
         try other.turn(1, entries: [entry(1, 1)])
         try other.sync(1)
         other.source.peers[0] = [peer(1, next: 2)]
-        try other.turn(0, hears: [answer])
+        try other.turn(0, inputs: [response])
         other.source.peers[0] = [peer(0, next: 2)]
-        expectViolation("I15") { try other.turn(0, hears: [answer]) }
+        expectViolation("I15") { try other.turn(0, inputs: [response]) }
         other.source.peers[0] = [peer(1, next: 1)]
-        expectViolation("I15") { try other.turn(0, hears: [answer]) }
+        expectViolation("I15") { try other.turn(0, inputs: [response]) }
     }
 
     @Test func `I16: a gap, a term that decreases, an entry that is only in memory`() throws {
-        let scene = try Scene(LogsAreWhole())
+        let scene = try Scene(LogsAreContiguous())
         try scene.turn(0, entries: [entry(1, 1)])
         expectViolation("I16") { try scene.turn(0, entries: [entry(3, 1)]) }
         expectViolation("I16") { try scene.turn(1, entries: [entry(1, 2), entry(2, 1)]) }
         expectViolation("I16") { try scene.turn(2) { $0.last = position(1, 1) } }
-        let cut = try Scene(LogsAreWhole())
+        let cut = try Scene(LogsAreContiguous())
         expectViolation("I16") { try cut.turn(0) { $0.first = LogIndex(5) } }
     }
 
     @Test func `I17m: a term or an entry told before it is durable`() throws {
-        let scene = try Scene(DurableBeforeSaid())
+        let scene = try Scene(DurableBeforeSent())
         try scene.elect(0, term: 1)
         try scene.turn(1, entries: [entry(1, 1)])
         expectViolation("I17m") { try scene.tell(.sent(1, self.acknowledgement(1, 0, 1, upTo: 1))) }

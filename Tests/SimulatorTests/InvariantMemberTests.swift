@@ -18,19 +18,19 @@ struct InvariantMemberTests {
         try scene.elect(0, term: 1)
         scene.source.members = Configuration(voters: [NodeID(1), NodeID(2)])
         let next = change(2, [1, 2])
-        for place in 0..<3 {
-            let missing = place == 0 ? [next] : [entry(1, 1), next]
-            try scene.turn(place, entries: missing) { $0.configurationIndex = LogIndex(2) }
+        for index in 0..<3 {
+            let missing = index == 0 ? [next] : [entry(1, 1), next]
+            try scene.turn(index, entries: missing) { $0.configurationIndex = LogIndex(2) }
         }
         try scene.commit([next], by: 0)
         let (node, log) = (scene.node(1), scene.node(1).memory)
-        try scene.chronicle.starts(node, node.now, log: log)
+        try scene.observations.recordStart(node, node.now, log: log)
         scene.source.members = Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)])
-        expectViolation("I31") { try scene.chronicle.starts(node, node.now, log: log) }
+        expectViolation("I31") { try scene.observations.recordStart(node, node.now, log: log) }
     }
 
     @Test func `I32: somebody who was removed asks for votes, or comes back`() throws {
-        let scene = try Scene(RemovedForGood())
+        let scene = try Scene(RemovalIsPermanent())
         try scene.elect(0, term: 1)
         scene.node(1).isRemoved = true
         try scene.turn(1)
@@ -41,7 +41,7 @@ struct InvariantMemberTests {
     }
 
     @Test func `I32: a leader that goes on leading who was removed`() throws {
-        let scene = try Scene(RemovedForGood())
+        let scene = try Scene(RemovalIsPermanent())
         try scene.elect(0, term: 1)
         let beat = message(0, 2, 1, .heartbeat(Heartbeat(commit: .zero, round: 0)))
         try scene.tell(.sent(0, beat))
@@ -52,7 +52,7 @@ struct InvariantMemberTests {
     }
 
     @Test func `I60: a vote for somebody who holds nothing`() throws {
-        let scene = try Scene(VotesForTheReady())
+        let scene = try Scene(PromotionAfterCatchUp())
         var settings = RestoreSettings(
             dataDirectory: "/data", nodeName: "n1", cluster: ClusterID(1), voters: [],
             options: Raft.Options(id: NodeID(1)))

@@ -12,7 +12,7 @@ struct InvariantStoreTests {
     private let request = RequestID(high: 0, low: 1)
 
     /// Node 0 leads, and a write is committed and applied by all.
-    private func scene(_ invariant: any FactListener) throws -> Scene {
+    private func scene(_ invariant: any SimulationEventListener) throws -> Scene {
         let scene = try Scene(invariant)
         try scene.elect(0, term: 1)
         try scene.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
@@ -28,8 +28,8 @@ struct InvariantStoreTests {
         return keyspace
     }
 
-    private func answered(_ outcome: Outcome) -> Fact {
-        .client(0, .answered(token: 7, request, outcome))
+    private func responded(_ outcome: Outcome) -> SimulationEvent {
+        .client(0, .applied(token: 7, request, outcome))
     }
 
     @Test func `I19: a replica with other numbers, or with other records`() throws {
@@ -46,7 +46,7 @@ struct InvariantStoreTests {
     }
 
     @Test func `I21 and I22: what the ledger does is consistent`() throws {
-        let scene = try Scene(RevisionsCount(), AllOrNothing())
+        let scene = try Scene(RevisionsAreConsecutive(), AllOrNothing())
         try scene.elect(0, term: 1)
         let puts = [BatchPut(key: [1], value: [1]), BatchPut(key: [2], value: [2])]
         try scene.commit(
@@ -57,12 +57,12 @@ struct InvariantStoreTests {
                 command(5, 1, request: 4, .deleteRange(.all)),
                 command(6, 1, request: 5, .compact(Revision(2))),
             ], by: 0)
-        #expect(scene.chronicle.store.state(at: LogIndex(5))?.revision == Revision(4))
-        #expect(scene.chronicle.store.state(at: LogIndex(6))?.compactRevision == Revision(2))
+        #expect(scene.observations.store.state(at: LogIndex(5))?.revision == Revision(4))
+        #expect(scene.observations.store.state(at: LogIndex(6))?.compactRevision == Revision(2))
     }
 
     @Test func `I21: a revision that jumps`() throws {
-        let invariant = RevisionsCount()
+        let invariant = RevisionsAreConsecutive()
         var after = StoreGhost.Applied(state: Fingerprint())
         after.state.revision = Revision(3)
         after.outcome = .put(PutOutcome(revision: Revision(3), createRevision: Revision(3), version: 1))
@@ -76,7 +76,7 @@ struct InvariantStoreTests {
         var after = Fingerprint()
         after.count = 1
         expectViolation("I22") {
-            try invariant.check(.refused(.overflow), Fingerprint(), after, LogIndex(1))
+            try invariant.check(.rejected(.overflow), Fingerprint(), after, LogIndex(1))
         }
         expectViolation("I22") {
             try invariant.check(
@@ -90,7 +90,7 @@ struct InvariantStoreTests {
     }
 
     @Test func `I24 and I25: applying again, and after a checkpoint, does the same`() throws {
-        let scene = try Scene(ApplyingIsDeterministic(), LimitsAreReplicated())
+        let scene = try Scene(ApplyingIsDeterministic(), CheckpointsAreComplete())
         try scene.elect(0, term: 1)
         var entries = [entry(1, 1)]
         for index in 2...130 {
@@ -98,21 +98,21 @@ struct InvariantStoreTests {
                 put(UInt64(index), 1, request: UInt64(index), key: "k\(index % 7)", value: "\(index)"))
         }
         try scene.commit(entries, by: 0)
-        #expect(scene.chronicle.ledger.lastIndex == LogIndex(130))
+        #expect(scene.observations.committedLog.lastIndex == LogIndex(130))
     }
 
     @Test func `I26: a checkpoint that holds something else, or that names another entry`() throws {
         let scene = try scene(SnapshotsAreReplays())
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
-        let good = scene.chronicle.store.keyspace
-        try scene.tell(.asks(0, .checkpoint(.write(good, reference))))
+        let good = scene.observations.store.keyspace
+        try scene.tell(.effect(0, .checkpoint(.write(good, reference))))
         expectViolation("I26") {
-            try scene.tell(.asks(0, .checkpoint(.write(self.otherKeyspace(), reference))))
+            try scene.tell(.effect(0, .checkpoint(.write(self.otherKeyspace(), reference))))
         }
         let early = SnapshotReference(position: position(1, 1), configuration: scene.source.members)
-        expectViolation("I26") { try scene.tell(.asks(0, .checkpoint(.write(good, early)))) }
+        expectViolation("I26") { try scene.tell(.effect(0, .checkpoint(.write(good, early)))) }
         let loaded = CheckpointTurn(
-            node: 1, life: 1, commands: [], reports: [.snapshotLoaded(otherKeyspace(), reference)])
+            node: 1, incarnation: 1, commands: [], reports: [.snapshotLoaded(otherKeyspace(), reference)])
         expectViolation("I26") { try scene.tell(.checkpoints(1, loaded)) }
         scene.source.keyspaces[2] = otherKeyspace()
         expectViolation("I26") { try scene.tell(.started(2)) }
@@ -124,23 +124,23 @@ struct InvariantStoreTests {
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
         expectViolation("I26") {
             try scene.tell(
-                .asks(0, .checkpoint(.write(scene.chronicle.store.keyspace, reference))))
+                .effect(0, .checkpoint(.write(scene.observations.store.keyspace, reference))))
         }
     }
 
     @Test func `I27: an install that takes a node back`() throws {
         let scene = try scene(InstallsOnlyAdvance())
         let reference = SnapshotReference(position: position(5, 1), configuration: scene.source.members)
-        let loaded = Fact.event(1, .checkpoint(.snapshotLoaded(Keyspace(), reference)))
-        expectViolation("I27") { try scene.turn(1, hears: [loaded]) { $0.applied = LogIndex(3) } }
+        let loaded = SimulationEvent.event(1, .checkpoint(.snapshotLoaded(Keyspace(), reference)))
+        expectViolation("I27") { try scene.turn(1, inputs: [loaded]) { $0.applied = LogIndex(3) } }
     }
 
     @Test func `I28: a log cut below no checkpoint`() throws {
-        let scene = try scene(CutsAreCovered())
+        let scene = try scene(CompactionIsCovered())
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
-        expectViolation("I28") { try scene.tell(.asks(0, .log(.cut(below: LogIndex(3), reference)))) }
-        scene.node(0).disk.note(checkpoint: reference.position)
-        try scene.tell(.asks(0, .log(.cut(below: LogIndex(3), reference))))
+        expectViolation("I28") { try scene.tell(.effect(0, .log(.compact(below: LogIndex(3), reference)))) }
+        scene.node(0).disk.record(checkpoint: reference.position)
+        try scene.tell(.effect(0, .log(.compact(below: LogIndex(3), reference))))
         try scene.turn(0) {
             $0.first = LogIndex(3); $0.snapshot = LogIndex(2)
         }
@@ -183,14 +183,14 @@ struct InvariantStoreTests {
     }
 
     @Test func `I34: an index named by a leader that has committed nothing in its term`() throws {
-        let scene = try scene(ReadyLeadersAnswer())
-        let answer = Message.Body.readIndexResponse(token: 1, index: LogIndex(2))
-        try scene.tell(.sent(0, message(0, 1, 1, answer)))
-        expectViolation("I34") { try scene.tell(.sent(1, message(1, 2, 2, answer))) }
+        let scene = try scene(ReadIndexInOwnTerm())
+        let response = Message.Body.readIndexResponse(token: 1, index: LogIndex(2))
+        try scene.tell(.sent(0, message(0, 1, 1, response)))
+        expectViolation("I34") { try scene.tell(.sent(1, message(1, 2, 2, response))) }
     }
 
     @Test func `I35: a read that mixes revisions, or names one that does not exist`() throws {
-        let scene = try scene(TrueSnapshots())
+        let scene = try scene(ReadsMatchRevision())
         let item = Item(
             key: Array("a".utf8), value: Array("1".utf8), createRevision: Revision(2),
             modRevision: Revision(2), version: 1)
@@ -209,30 +209,30 @@ struct InvariantStoreTests {
     // MARK: Responses
 
     @Test func `answers: a write answered that is not committed, or with another outcome`() throws {
-        let scene = try scene(TrueAnswers())
+        let scene = try scene(ResponsesMatchLog())
         let outcome = Outcome.put(
             PutOutcome(revision: Revision(2), createRevision: Revision(2), version: 1))
-        try scene.tell(answered(outcome))
-        expectViolation("answers") { try scene.tell(self.answered(.refused(.overflow))) }
+        try scene.tell(responded(outcome))
+        expectViolation("answers") { try scene.tell(self.responded(.rejected(.overflow))) }
         expectViolation("answers") {
-            try scene.tell(.client(0, .answered(token: 8, RequestID(high: 0, low: 9), outcome)))
+            try scene.tell(.client(0, .applied(token: 8, RequestID(high: 0, low: 9), outcome)))
         }
         scene.node(0).now.applied = LogIndex(1)
-        expectViolation("answers") { try scene.tell(self.answered(outcome)) }
+        expectViolation("answers") { try scene.tell(self.responded(outcome)) }
         let write = ClientAction.write(.compact(Revision(1)), forwards: true)
         expectViolation("answers") {
-            try scene.tell(.returned(record(0, write, .written(.refused(.overflow)))))
+            try scene.tell(.returned(record(0, write, .written(.rejected(.overflow)))))
         }
     }
 
     @Test func `refusals: a write refused for certain that is committed`() throws {
-        let scene = try scene(TrueRefusals())
-        try scene.tell(.client(0, .refused(token: 1, request, .unknown)))
+        let scene = try scene(RejectedWritesNeverCommit())
+        try scene.tell(.client(0, .rejected(token: 1, request, .unknown)))
         expectViolation("refusals") {
-            try scene.tell(.client(0, .refused(token: 1, self.request, .overloaded)))
+            try scene.tell(.client(0, .rejected(token: 1, self.request, .overloaded)))
         }
         let other = RequestID(high: 0, low: 2)
-        try scene.tell(.client(0, .refused(token: 2, other, .noLeader)))
+        try scene.tell(.client(0, .rejected(token: 2, other, .noLeader)))
         expectViolation("refusals") { try scene.commit([put(3, 1, request: 2)], by: 0) }
     }
 }

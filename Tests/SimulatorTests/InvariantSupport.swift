@@ -34,26 +34,26 @@ final class ScriptedNodes: NodeSource {
 /// Cluster observations that a test drives.
 final class Scene {
     let source: ScriptedNodes
-    let chronicle: Chronicle
+    let observations: ClusterObservations
     private var sequence: UInt64 = 0
 
-    init(_ invariants: any FactListener..., count: Int = 3) throws {
+    init(_ invariants: any SimulationEventListener..., count: Int = 3) throws {
         source = ScriptedNodes(count: count)
-        chronicle = Chronicle(count: count, listeners: invariants)
-        chronicle.source = source
-        for node in chronicle.nodes { try chronicle.starts(node, NodeState(), log: LogGhost()) }
+        observations = ClusterObservations(count: count, listeners: invariants)
+        observations.source = source
+        for node in observations.nodes { try observations.recordStart(node, NodeState(), log: LogGhost()) }
     }
 
-    func node(_ place: Int) -> NodeGhost { chronicle.nodes[place] }
+    func node(_ index: Int) -> NodeGhost { observations.nodes[index] }
 
     /// Plays one turn of a node: its inputs, persists, resulting state and outputs.
     func turn(
-        _ place: Int, hears: [Fact] = [], term: UInt64? = nil, vote: UInt64? = nil,
+        _ index: Int, inputs: [SimulationEvent] = [], term: UInt64? = nil, vote: UInt64? = nil,
         resetTo: LogPosition? = nil,
-        entries: [Entry] = [], says: [Fact] = [], _ change: (inout NodeState) -> Void = { _ in }
+        entries: [Entry] = [], outputs: [SimulationEvent] = [], _ change: (inout NodeState) -> Void = { _ in }
     ) throws {
-        let node = node(place)
-        for fact in hears { try tell(fact) }
+        let node = node(index)
+        for event in inputs { try tell(event) }
         var state = node.now
         if let term {
             state.term = Term(term)
@@ -65,34 +65,34 @@ final class Scene {
         }
         if let last = entries.last { state.last = LogPosition(index: last.index, term: last.term) }
         change(&state)
-        chronicle.enters(node, state)
+        observations.recordState(node, state)
         if term != nil || resetTo != nil || !entries.isEmpty {
             sequence += 1
             let hardState = term.map { HardState(term: Term($0), vote: state.vote, commit: state.commit) }
-            try chronicle.persists(
+            try observations.recordPersist(
                 node,
                 Persist(sequence: sequence, hardState: hardState, resetTo: resetTo, entries: entries))
         }
-        try chronicle.becomes(node)
-        for fact in says { try tell(fact) }
-        try chronicle.tell(.turned, .turned(place))
+        try observations.recordTransitions(node)
+        for event in outputs { try tell(event) }
+        try observations.emit(.turnEnded, .turnEnded(index))
     }
 
     /// Makes all of a node's pending persists durable.
-    func sync(_ place: Int) throws { try chronicle.becomesDurable(node(place), upTo: sequence) }
+    func sync(_ index: Int) throws { try observations.recordDurable(node(index), upTo: sequence) }
 
     /// Elects a node unanimously and appends its no-op entry.
-    func elect(_ place: Int, term: UInt64) throws {
-        for node in chronicle.nodes.indices {
-            try turn(node, hears: hearsRequest(node, place, term), term: term, vote: UInt64(place) + 1) {
-                $0.role = node == place ? .candidate : .follower
+    func elect(_ index: Int, term: UInt64) throws {
+        for node in observations.nodes.indices {
+            try turn(node, inputs: hearsRequest(node, index, term), term: term, vote: UInt64(index) + 1) {
+                $0.role = node == index ? .candidate : .follower
             }
             try sync(node)
         }
-        try turn(place, entries: [entry(node(place).now.last.index.rawValue + 1, term)]) { $0.role = .leader }
+        try turn(index, entries: [entry(node(index).now.last.index.rawValue + 1, term)]) { $0.role = .leader }
     }
 
-    private func hearsRequest(_ node: Int, _ candidate: Int, _ term: UInt64) -> [Fact] {
+    private func hearsRequest(_ node: Int, _ candidate: Int, _ term: UInt64) -> [SimulationEvent] {
         guard node != candidate else { return [] }
         return [
             .received(
@@ -108,50 +108,50 @@ final class Scene {
     /// Makes entries durable, committed and applied on all nodes, starting with the leader.
     func commit(_ entries: [Entry], by leader: Int) throws {
         guard let last = entries.last else { return }
-        for node in chronicle.nodes.indices {
+        for node in observations.nodes.indices {
             if self.node(node).now.last.index < last.index {
                 let missing = entries.filter { $0.index > self.node(node).now.last.index }
                 try turn(node, entries: missing)
             }
             try sync(node)
         }
-        let order = [leader] + chronicle.nodes.indices.filter { $0 != leader }
+        let order = [leader] + observations.nodes.indices.filter { $0 != leader }
         for node in order {
             try turn(node) { $0.commit = last.index }
-            guard let state = chronicle.store.state(at: last.index) else { return }
-            source.keyspaces[node] = chronicle.store.keyspace
+            guard let state = observations.store.state(at: last.index) else { return }
+            source.keyspaces[node] = observations.store.keyspace
             try turn(node) { (new: inout NodeState) in
                 (new.applied, new.state) = (last.index, state)
             }
         }
     }
 
-    func tell(_ fact: Fact) throws { try chronicle.tell(fact.kind, fact) }
+    func tell(_ event: SimulationEvent) throws { try observations.emit(event.kind, event) }
 }
 
-extension Fact {
+extension SimulationEvent {
     /// The kind under which the event is delivered.
-    var kind: FactKinds {
+    var kind: SimulationEventKinds {
         switch self {
         case .started: .started
         case .refusedToStart: .refusedToStart
         case .died: .died
         case .removed: .removed
         case .stalled: .stalled
-        case .heard: .heard
+        case .receivedBatch: .receivedBatch
         case .received(_, let message): .received(message.body)
-        case .told: .told
+        case .receivedPeerMessage: .receivedPeerMessage
         case .event: .event
         case .logged: .logged
         case .elected: .elected
-        case .grown: .grown
+        case .firstCommitted: .firstCommitted
         case .committed: .committed
         case .applied: .applied
         case .sent(_, let message): .sent(message.body)
-        case .tells: .tells
+        case .sentPeerMessage: .sentPeerMessage
         case .client: .client
-        case .asks: .asks
-        case .turned: .turned
+        case .effect: .effect
+        case .turnEnded: .turnEnded
         case .disk: .disk
         case .durable: .durable
         case .checkpoints: .checkpoints

@@ -16,7 +16,7 @@ import Testing
 
     /// Makes the first node serve watches from keyspaces that differ from the committed one.
     private func tell(_ keyspaces: Keyspace...) throws {
-        let scene = try Scene(WatchesTellAll(seed: 1))
+        let scene = try Scene(WatchesDeliverAll(seed: 1))
         try scene.elect(0, term: 1)
         try scene.commit(
             [

@@ -17,10 +17,10 @@ struct InvariantWorkTests {
     }
 
     private func judge(
-        _ invariant: TasksByTheRules, _ applied: StoreGhost.Applied, _ script: CoordinationScript
+        _ invariant: TasksMatchModel, _ applied: StoreGhost.Applied, _ script: CoordinationScript
     ) throws {
         let ghost = try #require(applied.coordination)
-        try invariant.judge(applied, ghost, term: Term(1), script.index)
+        try invariant.check(applied, ghost, term: Term(1), script.index)
     }
 
     /// Adds, claims and completes a task, and returns the result of each entry.
@@ -40,7 +40,7 @@ struct InvariantWorkTests {
 
     @Test func `I51: a finished task that is handed out again, and one that another finishes`() throws {
         var script = CoordinationScript()
-        let invariant = TasksByTheRules()
+        let invariant = TasksMatchModel()
         let (id, token, steps) = try finish(&script)
         for step in steps { try judge(invariant, step, script) }
         expectViolation("I51") { try judge(invariant, steps[1], script) }
@@ -55,7 +55,7 @@ struct InvariantWorkTests {
 
     @Test func `I51: a task that begins before the one that it comes after is completed`() throws {
         var script = CoordinationScript()
-        let invariant = TasksByTheRules()
+        let invariant = TasksMatchModel()
         let first = try script.apply(.act(add()))
         try judge(invariant, first, script)
         guard case .coordinated(.task(.added(let id, _, _)))? = first.outcome else { throw Missing() }
@@ -65,14 +65,14 @@ struct InvariantWorkTests {
         var other = CoordinationScript()
         _ = try finish(&other)
         let ready = try other.apply(.act(add(after: [id])))
-        let blind = TasksByTheRules()
+        let blind = TasksMatchModel()
         try judge(blind, first, script)
         expectViolation("I51") { try judge(blind, ready, other) }
     }
 
     @Test func `I51: a worker whose lease has ended keeps its tasks`() throws {
         var script = CoordinationScript()
-        let invariant = TasksByTheRules()
+        let invariant = TasksMatchModel()
         let register: any TaskAction = RegisterWorker(worker: "w", timeToLive: 500, capacity: 2, labels: [])
         for command in [register, add(), claim] {
             try judge(invariant, try script.apply(.act(command)), script)
@@ -89,18 +89,18 @@ struct InvariantWorkTests {
     @Test func `I52: a claim and a message that end too early`() throws {
         for (milliseconds, isEarly) in [(960, false), (940, true)] {
             var script = CoordinationScript()
-            let letter = LoggedLetter(
+            let letter = OutgoingMessage(
                 to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "", body: [], timeToLive: 1_000)
             let tasks = [Store.Operation.act(add()), .act(claim)]
             for steps in [tasks, [.act(SendLoggedMessage(letter))]] {
-                let invariant = WorkIsNotCutShort()
+                let invariant = NoEarlyWorkExpiry()
                 var timer: UInt64 = 0
                 func look(_ operation: Store.Operation, after milliseconds: Int) throws {
                     let applied = try script.apply(operation)
                     let ghost = try #require(applied.coordination)
-                    for case .armed(let number, _) in ghost.news { timer = number }
+                    for case .armed(let number, _) in ghost.notifications { timer = number }
                     let made = Instant.zero + .milliseconds(milliseconds)
-                    try invariant.look(applied, ghost, Moment(index: script.index, made: made))
+                    try invariant.check(applied, ghost, EntryTime(index: script.index, createdAt: made))
                 }
                 for step in steps { try look(step, after: 0) }
                 let fire = Store.Operation.coordinate(.timers(.fire(term: Term(1), [timer])))
@@ -118,10 +118,10 @@ struct InvariantWorkTests {
         let invariant = MessagesInOneOrder()
         func judge(_ applied: StoreGhost.Applied) throws {
             let ghost = try #require(applied.coordination)
-            try invariant.judge(applied, ghost, term: Term(1), script.index)
+            try invariant.check(applied, ghost, term: Term(1), script.index)
         }
         func send() throws -> StoreGhost.Applied {
-            let letter = LoggedLetter(
+            let letter = OutgoingMessage(
                 to: [.init(inbox: "n1", isNode: true), .init(inbox: "p0", isNode: false)], sender: "s",
                 channel: "", body: [1], timeToLive: 1_000)
             return try script.apply(.act(SendLoggedMessage(letter)))

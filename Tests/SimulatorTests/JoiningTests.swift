@@ -16,10 +16,10 @@ import WAL
     private static let state: Keyspace = {
         var keyspace = Keyspace()
         let founders = members.voters.map { ClusterMember(id: $0, name: "n\($0)", url: "http://h\($0):1") }
-        let comes = MemberWish { ($0.name, $0.url) = ("n4", "http://h4:1") }
+        let comes = MemberSpec { ($0.name, $0.url) = ("n4", "http://h4:1") }
         let actions = [
-            AnyAction(FoundMembers { $0.members = founders }),
-            AnyAction(ChangeMembers { $0.wishes = [comes] }),
+            AnyAction(BootstrapMembers { $0.members = founders }),
+            AnyAction(ChangeMembers { $0.specs = [comes] }),
         ]
         for action in actions {
             let index = keyspace.appliedIndex.next
@@ -42,20 +42,20 @@ import WAL
 
     private func join(_ disk: SimulatedDisk) throws {
         let position = LogPosition(index: Self.state.appliedIndex, term: Self.state.appliedTerm)
-        try refound(
+        try seedDataDirectory(
             settings(4), with: Self.state, at: position, members: Self.members, diskNumber: 8, salt: 1,
             on: disk)
     }
 
     @Test func `who is cut short while it joins begins anew, or fetches what it lacks`() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         var (anew, later, death) = (0, 0, 0)
         while true {
-            let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+            let disk = SimulatedDisk(seed: 1, directories: ["/data"])
             disk.die(after: death)
             if (try? join(disk)) != nil { break }
-            disk.crash(using: &random, power: random.coin())
-            if try DataFolder.owner(of: "/data/n", on: disk) == nil {
+            disk.crash(using: &random, power: random.coinFlip())
+            if try DataDirectory.owner(of: "/data/n", on: disk) == nil {
                 try join(disk)
                 anew += 1
             } else {
@@ -71,14 +71,14 @@ import WAL
     }
 
     @Test func `a new cluster finds nothing of a state that was cut short`() throws {
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         var death = 0
         while true {
-            let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+            let disk = SimulatedDisk(seed: 1, directories: ["/data"])
             disk.die(after: death)
             guard (try? join(disk)) == nil else { break }
             disk.crash(using: &random, power: false)
-            guard try DataFolder.owner(of: "/data/n", on: disk) == nil else { break }
+            guard try DataDirectory.owner(of: "/data/n", on: disk) == nil else { break }
             var other = settings(1)
             other.voters = Self.members.voters
             var restored = try restore(other, disk: disk, seed: 1, now: .zero)
@@ -89,7 +89,7 @@ import WAL
     }
 
     @Test func `a folder that has lost its identity file is refused, and loses nothing`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try join(disk)
         try disk.remove("/data/n/identity")
         let checkpoints = try disk.list("/data/n/checkpoints")
@@ -99,31 +99,31 @@ import WAL
     }
 
     @Test func `a directory that has lost its identity file is not overwritten by a join`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try join(disk)
         try disk.remove("/data/n/identity")
-        let standing = try Standing.read(from: "/data/n", on: disk)
+        let status = try VoterState.read(from: "/data/n", on: disk)
         let checkpoints = try disk.list("/data/n/checkpoints")
         let error = #expect(throws: RestoreError.self) { try join(disk) }
         #expect(error?.description.contains("no identity file") == true)
         #expect(try disk.list("/data/n/checkpoints") == checkpoints)
-        #expect(try Standing.read(from: "/data/n", on: disk) == standing)
+        #expect(try VoterState.read(from: "/data/n", on: disk) == status)
     }
 
     @Test func `who was told that it was removed gets no vote back`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: ["/data"])
+        let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try join(disk)
         var restored = try restore(settings(4), disk: disk, seed: 1, now: .zero)
-        let (standing, newDisk) = (restored.standing, restored.newDisk)
+        let (status, newDisk) = (restored.voterState, restored.newDisk)
         let peers = Self.members.voters
         var node = Node(cluster: ClusterID(7), peers: peers, replica: restored.takeReplica(), incarnation: 1)
-        var entitlement = Entitlement(
-            own: NodeID(4), peers: peers, standing: standing, newDisk: newDisk, at: .zero)
+        var entitlement = VoteEligibility(
+            localID: NodeID(4), peers: peers, voterState: status, newDisk: newDisk, at: .zero)
         let wall = WallTime(milliseconds: 1)
-        node.leave(as: NodeID(2), at: .zero, wall: wall)
+        node.handleRemoval(reportedBy: NodeID(2), at: .zero, wall: wall)
         for second in 1...40 {
             let now = Instant.zero + .seconds(second)
-            _ = entitlement.progress(&node, at: now, wall: wall, folder: "/data/n", on: disk)
+            _ = entitlement.progress(&node, at: now, wall: wall, directory: "/data/n", on: disk)
             #expect(node.replica.raft.abstains)
         }
         #expect(entitlement.isSettled)

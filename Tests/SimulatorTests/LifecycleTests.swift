@@ -10,7 +10,7 @@ import Testing
 
     @Test(arguments: UInt64(1)...4) func `a seed passes, and is the same run each time`(seed: UInt64) {
         let (first, second) = (LifecycleSimulation(seed: seed).run(), LifecycleSimulation(seed: seed).run())
-        #expect(first.violation == nil && first.statistics.answered > 0)
+        #expect(first.violation == nil && first.statistics.completed > 0)
         #expect(first.hash == second.hash)
     }
 

@@ -19,7 +19,7 @@ import Testing
         }
 
         func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
-            guard !hasActed, case .turn = step.what, condition(simulation) else { return }
+            guard !hasActed, case .turn = step.payload, condition(simulation) else { return }
             hasActed = true
             harm(simulation)
         }
@@ -27,15 +27,15 @@ import Testing
 
     /// Runs three nodes without faults for half a second, and then applies the given sabotage.
     private func verdict(
-        transfer: Bool = false, cut: Bool = false, ordeal: Ordeal? = nil, _ saboteur: Saboteur?
+        transfer: Bool = false, cut: Bool = false, ordeal: MachineFault? = nil, _ saboteur: Saboteur?
     ) -> (violation: Violation?, at: Instant) {
         var reduction = Reduction()
         reduction.safety = .milliseconds(500)
         var plan = Plan(seed: 1, profile: .lite, reduction: reduction)
         plan.faults = []
-        plan.core = [0, 1, 2]
-        (plan.endsWithTransfer, plan.endsWithCut) = (transfer, cut)
-        plan.ordeal = ordeal
+        plan.healthyNodes = [0, 1, 2]
+        (plan.endsWithTransfer, plan.endsWithLinkCut) = (transfer, cut)
+        plan.machineFault = ordeal
         let outcome = Simulation(plan: plan, observers: saboteur.map { [$0] } ?? []).run()
         return (outcome.violation, outcome.at)
     }
@@ -46,7 +46,9 @@ import Testing
 
     private static func isolate(_ index: Int, _ simulation: Simulation) {
         for other in simulation.nodes.indices where other != index {
-            for link in [simulation.network.place(index, other), simulation.network.place(other, index)] {
+            for link in [
+                simulation.network.linkIndex(index, other), simulation.network.linkIndex(other, index),
+            ] {
                 simulation.network.links[link].cuts += 1
             }
         }
@@ -59,9 +61,9 @@ import Testing
     }
 
     @Test func `one machine's trouble that is everybody's`() {
-        let ordeal = Ordeal(trouble: .vanishes, befallsLeader: true)
+        let ordeal = MachineFault(kind: .vanishes, affectsLeader: true)
         #expect(verdict(ordeal: ordeal, nil).violation == nil)
-        let saboteur = Saboteur(when: { $0.progress.ordeal != nil }, harm: Self.cutEverything)
+        let saboteur = Saboteur(when: { $0.progress.machineFault != nil }, harm: Self.cutEverything)
         #expect(verdict(ordeal: ordeal, saboteur).violation?.invariant == "V8")
     }
 
@@ -75,7 +77,7 @@ import Testing
 
     @Test func `nobody is answered`() {
         let saboteur = Saboteur(when: { $0.phase == .settling }) { simulation in
-            for node in simulation.nodes { node.clientCuts += 1 }
+            for node in simulation.nodes { node.clientPartitions += 1 }
         }
         let found = verdict(saboteur)
         #expect(saboteur.hasActed)
@@ -95,8 +97,8 @@ import Testing
     }
 
     @Test func `leadership that does not arrive where it was handed to`() {
-        let saboteur = Saboteur(when: { $0.progress.trial?.kind == .transfer }) { simulation in
-            guard let target = simulation.progress.trial?.leader else { return }
+        let saboteur = Saboteur(when: { $0.progress.check?.kind == .transfer }) { simulation in
+            guard let target = simulation.progress.check?.leader else { return }
             Self.isolate(target, simulation)
         }
         let found = verdict(transfer: true, saboteur)
@@ -106,8 +108,8 @@ import Testing
     }
 
     @Test func `a leader that falls because one link is cut`() {
-        let saboteur = Saboteur(when: { $0.progress.trial?.kind == .cut }) { simulation in
-            guard let leader = simulation.progress.trial?.leader else { return }
+        let saboteur = Saboteur(when: { $0.progress.check?.kind == .cut }) { simulation in
+            guard let leader = simulation.progress.check?.leader else { return }
             Self.isolate(leader, simulation)
         }
         let found = verdict(cut: true, saboteur)

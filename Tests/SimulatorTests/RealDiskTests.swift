@@ -14,7 +14,7 @@ import WAL
 /// local disk and recovered as by `parley serve`.
 @Suite struct RealDiskTests {
     /// A temporary directory that is removed when the test ends.
-    private final class Folder {
+    private final class TemporaryDirectory {
         let path: String
 
         init() throws {
@@ -31,14 +31,14 @@ import WAL
     }
 
     /// Writes the node's disk as a power failure would leave it, keeping the same paths below the directory.
-    private func export(_ disk: SimulatedDisk, to folder: String) throws {
+    private func export(_ disk: SimulatedDisk, to directory: String) throws {
         let real = PosixDisk()
         for (path, bytes) in disk.durableTree() where path != "/" {
             guard let bytes else {
-                try real.createDirectory(folder + path)
+                try real.createDirectory(directory + path)
                 continue
             }
-            let file = try real.create(folder + path)
+            let file = try real.create(directory + path)
             try real.write(bytes, to: file, at: 0)
             real.close(file)
         }
@@ -46,9 +46,11 @@ import WAL
 
     /// Recovers from the node's directory and applies its log beyond the known commit index, up to the
     /// simulated node's applied index.
-    private func replay(_ node: SimulatedNode, upTo applied: LogIndex, in folder: String) throws -> Keyspace {
+    private func replay(_ node: SimulatedNode, upTo applied: LogIndex, in directory: String) throws
+        -> Keyspace
+    {
         var settings = node.settings
-        settings.dataDirectory = folder + node.settings.dataDirectory
+        settings.dataDirectory = directory + node.settings.dataDirectory
         let restored = try restore(settings, disk: PosixDisk(), seed: 1, now: .zero)
         var keyspace = restored.replica.keyspace
         while keyspace.appliedIndex < applied {
@@ -74,11 +76,12 @@ import WAL
         var compared = 0
         // Skip disks with silent faults, which recovery rightly rejects, and states that were corrupted only
         // in memory.
-        for node in simulation.core.map({ simulation.nodes[$0] }) where !node.isInjured && !node.hasDiverged {
+        for node in simulation.healthyNodes.map({ simulation.nodes[$0] })
+        where !node.hasDiskDamage && !node.hasDiverged {
             let expected = try #require(node.core?.replica.keyspace)
-            let folder = try Folder()
-            try export(node.disk, to: folder.path)
-            let found = try replay(node, upTo: expected.appliedIndex, in: folder.path)
+            let directory = try TemporaryDirectory()
+            try export(node.disk, to: directory.path)
+            let found = try replay(node, upTo: expected.appliedIndex, in: directory.path)
             #expect(found.appliedIndex == expected.appliedIndex)
             #expect(found.digest == expected.digest, "n\(node.index + 1)")
             #expect(found.revision == expected.revision && found.count == expected.count)

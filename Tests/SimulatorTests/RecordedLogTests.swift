@@ -21,15 +21,15 @@ struct RecordedLogTests {
         let lines = try String(contentsOf: Self.file, encoding: .utf8).split(separator: "\n")
         var keyspace = Keyspace()
         var forms: Set<[UInt8]> = []
-        for (place, line) in lines.enumerated() {
+        for (index, line) in lines.enumerated() {
             let parts = line.split(separator: " ")
             let bytes = try #require(Base64.decode(Array(parts[0].utf8)))
             let command = try Command(decoding: bytes)
-            #expect(command.encode() == bytes, "entry \(place + 1) is written otherwise: \(command)")
+            #expect(command.encode() == bytes, "entry \(index + 1) is written otherwise: \(command)")
             forms.insert(Self.form(of: bytes))
-            let told = Self.apply(command, to: &keyspace)
-            #expect(told == parts.dropFirst().joined(separator: " "), "entry \(place + 1): \(command)")
-            guard told == parts.dropFirst().joined(separator: " ") else { return }
+            let reported = Self.apply(command, to: &keyspace)
+            #expect(reported == parts.dropFirst().joined(separator: " "), "entry \(index + 1): \(command)")
+            guard reported == parts.dropFirst().joined(separator: " ") else { return }
         }
         #expect(forms.count >= 50, "\(forms.sorted { $0.lexicographicallyPrecedes($1) })")
     }
@@ -55,17 +55,17 @@ struct RecordedLogTests {
 
     private func write() throws {
         var plan = CoordinationPlan()
-        (plan.share, plan.longest) = (1_000, .milliseconds(2_000))
+        (plan.writesPerThousand, plan.maxDuration) = (1_000, .milliseconds(2_000))
         var clients = (0..<4).map { CoordinationClient(client: $0, plan: plan, seed: UInt64($0) + 1) }
         var keyspace = Keyspace()
         var (lines, now, deadlines): ([String], Int64, [UInt64: Int64]) = ([], 1_000_000, [:])
-        func apply(_ operation: Store.Operation, once: OnceKey? = nil) throws -> Outcome {
+        func apply(_ operation: Store.Operation, once: IdempotencyKey? = nil) throws -> Outcome {
             let id = RequestID(high: 7, low: UInt64(lines.count + 1))
             let command = Command(
-                requestID: id, time: WallTime(milliseconds: now), operation: operation, once: once)
+                requestID: id, time: WallTime(milliseconds: now), operation: operation, idempotencyKey: once)
             let outcome = keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
-            for news in keyspace.takeNews() {
-                switch news {
+            for event in keyspace.takeNotifications() {
+                switch event {
                 case .armed(let number, let milliseconds): deadlines[number] = now + milliseconds
                 case .disarmed(let number): deadlines[number] = nil
                 default: break
@@ -84,9 +84,9 @@ struct RecordedLogTests {
                 deadlines[number] = nil
                 _ = try apply(.coordinate(.timers(.fire(term: Term(1), [number]))))
             }
-            guard let asked = clients[round % 4].next() else { continue }
-            let outcome = try apply(asked.operation, once: asked.once)
-            clients[round % 4].learn(asked, .written(outcome))
+            guard let request = clients[round % 4].next() else { continue }
+            let outcome = try apply(request.operation, once: request.idempotencyKey)
+            clients[round % 4].record(request, .written(outcome))
         }
         for operation in Self.others { _ = try apply(operation) }
         try (lines.joined(separator: "\n") + "\n").write(to: Self.file, atomically: true, encoding: .utf8)
@@ -96,7 +96,7 @@ struct RecordedLogTests {
     private static var others: [Store.Operation] {
         var bounds = HistoryCommand()
         bounds.minimumRevisions = 5
-        let (key, lock) = (Array("k".utf8), SeatName(.lock, "l"))
+        let (key, lock) = (Array("k".utf8), LockID(.lock, "l"))
         let message = NewMessage {
             ($0.body, $0.priority, $0.delay, $0.timeToLive, $0.dedupe) = ([1, 2], 9, 3, 4, "x")
         }
@@ -118,7 +118,7 @@ struct RecordedLogTests {
                 }),
             .act(Enqueue { ($0.queue, $0.message) = ("p", message) }), .act(PurgeQueue { $0.queue = "p" }),
             .act(DeleteQueue { $0.queue = "p" }),
-            .act(AcquireLock(SeatRequest(lock, owner: "o"))),
+            .act(AcquireLock(LockRequest(lock, owner: "o"))),
             .coordinate(.history(bounds)),
             .coordinate(.abandon(RequestID(high: 7, low: 3))),
             .coordinate(.cancel(.key("none", principal: ""))),

@@ -16,7 +16,7 @@ import Testing
             if plan.families.contains(.scenes) { withScenes += 1 }
             for fault in plan.faults {
                 kinds.insert(fault.action.kind)
-                #expect(fault.at >= .zero && fault.lasts >= .zero, "seed \(seed): \(fault)")
+                #expect(fault.at >= .zero && fault.duration >= .zero, "seed \(seed): \(fault)")
             }
             #expect(plan.faults.map(\.number) == Array(plan.faults.indices), "seed \(seed)")
         }
@@ -34,14 +34,15 @@ import Testing
     @Test func `what is durable goes bad on less than half of the nodes`() {
         for seed in UInt64(1)...150 {
             let plan = Plan(seed: seed, profile: .std)
-            #expect(plan.fragile.count < (plan.nodeCount + 1) / 2, "seed \(seed)")
-            #expect(plan.core.count > plan.nodeCount / 2, "seed \(seed)")
+            #expect(plan.damageableNodes.count < (plan.nodeCount + 1) / 2, "seed \(seed)")
+            #expect(plan.healthyNodes.count > plan.nodeCount / 2, "seed \(seed)")
             for fault in plan.faults {
                 switch fault.action {
                 case .damage(.node(let index), _), .loseDisk(.node(let index)),
-                    .putBack(.node(let index)):
-                    #expect(plan.fragile.contains(index), "seed \(seed): \(fault)")
-                case .damage, .loseDisk, .putBack: Issue.record("seed \(seed): \(fault) befalls anybody")
+                    .restoreOldDisk(.node(let index)):
+                    #expect(plan.damageableNodes.contains(index), "seed \(seed): \(fault)")
+                case .damage, .loseDisk, .restoreOldDisk:
+                    Issue.record("seed \(seed): \(fault) befalls anybody")
                 default: break
                 }
             }
@@ -52,13 +53,14 @@ import Testing
         var plan = Plan(seed: 1, profile: .lite, nodes: 5)
         plan.faults = [
             PlannedFault(
-                number: 0, at: .zero + .milliseconds(10), lasts: .seconds(1),
-                action: .partition(.duo(.node(3), 4)))
+                number: 0, at: .zero + .milliseconds(10), duration: .seconds(1),
+                action: .partition(.isolatePair(.node(3), 4)))
         ]
         final class Look: Observer {
             var cuts: [[Int]] = []
             func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
-                guard cuts.isEmpty, case .turn = step.what, simulation.now > .zero + .milliseconds(20) else {
+                guard cuts.isEmpty, case .turn = step.payload, simulation.now > .zero + .milliseconds(20)
+                else {
                     return
                 }
                 for from in 0..<5 {
@@ -76,11 +78,11 @@ import Testing
         func operations(_ faults: [FaultAction]) -> Int {
             var plan = Plan(seed: 5, profile: .lite)
             plan.faults = faults.enumerated().map { number, action in
-                PlannedFault(number: number, at: .zero + .seconds(2), lasts: .seconds(3), action: action)
+                PlannedFault(number: number, at: .zero + .seconds(2), duration: .seconds(3), action: action)
             }
             return Simulation(plan: plan).run().statistics.operations
         }
-        let (calm, hurried) = (operations([]), operations([.rush(factor: 20, impatient: false, nil)]))
+        let (calm, hurried) = (operations([]), operations([.loadSpike(factor: 20, impatient: false, nil)]))
         #expect(hurried > 2 * calm)
         #expect(hurried < 40 * calm)
     }
@@ -88,23 +90,25 @@ import Testing
     /// Node 2 loses data while node 3 is down, and the cluster keeps every acknowledged write.
     private static func forget(_ action: FaultAction, seed: UInt64) -> (RunOutcome, Simulation) {
         var plan = Plan(seed: seed, profile: .lite)
-        plan.fragile = [1]
-        plan.core = [0, 1, 2]
+        plan.damageableNodes = [1]
+        plan.healthyNodes = [0, 1, 2]
         plan.faults = [
-            PlannedFault(number: 0, at: .zero + .seconds(2), lasts: .seconds(2), action: action),
-            PlannedFault(number: 1, at: .zero + .seconds(2), lasts: .seconds(2), action: .kill(.node(2))),
+            PlannedFault(number: 0, at: .zero + .seconds(2), duration: .seconds(2), action: action),
+            PlannedFault(number: 1, at: .zero + .seconds(2), duration: .seconds(2), action: .kill(.node(2))),
         ]
-        let simulation = Simulation(plan: plan, observers: [Chronicler(seed: seed)])
+        let simulation = Simulation(plan: plan, observers: [InvariantChecker(seed: seed)])
         return (simulation.run(), simulation)
     }
 
-    @Test(arguments: [FaultAction.loseDisk(.node(1)), .putBack(.node(1))])
+    @Test(arguments: [FaultAction.loseDisk(.node(1)), .restoreOldDisk(.node(1))])
     func `a node whose disk has less than it had comes back and has its vote again`(_ action: FaultAction) {
         var rejoined = 0
         for seed in UInt64(6)...9 {
             let (outcome, simulation) = Self.forget(action, seed: seed)
             #expect(outcome.violation == nil, "seed \(seed)")
-            #expect(simulation.core == [0, 1, 2] && simulation.nodes[1].core?.replica.raft.abstains == false)
+            #expect(
+                simulation.healthyNodes == [0, 1, 2]
+                    && simulation.nodes[1].core?.replica.raft.abstains == false)
             rejoined += outcome.statistics.rejoined
         }
         #expect(rejoined >= 3)

@@ -8,8 +8,8 @@ import Testing
 /// The transactions that simulated clients generate.
 @Suite struct TransactionWorkloadTests {
     private static func drawn(_ count: Int) -> [Transaction] {
-        var random = SeededGenerator(seed: 7)
-        var values = ValueMaker(client: 3)
+        var random = SeededRandom(seed: 7)
+        var values = ValueGenerator(client: 3)
         var keys = KeyPlan()
         keys.counters = 2
         let known = [
@@ -17,7 +17,7 @@ import Testing
             KnownKey(key: SimulatedClient.plainKey(1)),
         ]
         return (0..<count).map { _ in
-            var drawing = TransactionDrawing(
+            var drawing = TransactionGenerator(
                 keys: keys, known: known, latest: Revision(9), random: random, values: values)
             defer { (random, values) = (drawing.random, drawing.values) }
             return drawing.draw()
@@ -66,18 +66,18 @@ import Testing
             operations.append(record.recorded)
         }
         let history = History(operations, isExclusive: true)
-        #expect(judge(history, shortening: 0).verdict == .linearizable)
+        #expect(checkHistory(history, shortening: 0).verdict == .linearizable)
         #expect(keyspace.revision > Revision(50))
         // Omitting a transaction is detected.
         guard
-            let place = operations.firstIndex(where: {
+            let index = operations.firstIndex(where: {
                 if case .ok(.transaction(_, revision: .some), _) = $0.outcome { true } else { false }
             })
         else {
             Issue.record("nothing was changed")
             return
         }
-        operations.remove(at: place)
-        #expect(judge(History(operations, isExclusive: true), shortening: 0).verdict.isViolation)
+        operations.remove(at: index)
+        #expect(checkHistory(History(operations, isExclusive: true), shortening: 0).verdict.isViolation)
     }
 }

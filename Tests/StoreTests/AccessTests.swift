@@ -10,25 +10,26 @@ struct GuardedStore {
 
     init(isEnabled: Bool = true, limits: Limits = Limits()) {
         keyspace = Keyspace(limits: limits)
-        _ = apply(.act(FoundAccess { ($0.user, $0.token) = ("root", Self.token("t0")) }))
-        if isEnabled { _ = apply(.act(SwitchAccess { $0.isEnabled = true }), by: "root") }
+        _ = apply(.act(BootstrapAccess { ($0.user, $0.token) = ("root", Self.token("t0")) }))
+        if isEnabled { _ = apply(.act(SetAccessEnabled { $0.isEnabled = true }), by: "root") }
     }
 
     static func token(_ id: String, _ say: (inout NewToken) -> Void = { _ in }) -> NewToken {
         NewToken {
-            ($0.id, $0.digest) = (id, Sealed([1]))
+            ($0.id, $0.digest) = (id, Redacted([1]))
             say(&$0)
         }
     }
 
     mutating func apply(
-        _ operation: Store.Operation, by who: String = "", at time: Int64 = 1_000, once: OnceKey? = nil
+        _ operation: Store.Operation, by principal: String = "", at time: Int64 = 1_000,
+        once: IdempotencyKey? = nil
     ) -> Outcome {
         index += 1
         let command = Command(
             requestID: RequestID(high: 1, low: index), time: WallTime(milliseconds: time),
             operation: operation,
-            principal: who, once: once)
+            principal: principal, idempotencyKey: once)
         return keyspace.apply(command, index: LogIndex(index), term: Term(1))
     }
 
@@ -41,17 +42,17 @@ struct GuardedStore {
 
 extension Outcome {
     /// The access rejection, if the command was denied.
-    var denial: AccessRefusal? {
-        guard case .refused(.coordination(.access(let refusal))) = self else { return nil }
-        return refusal
+    var denial: AccessRejection? {
+        guard case .rejected(.coordination(.access(let rejection))) = self else { return nil }
+        return rejection
     }
     var isDenied: Bool { if case .denied = denial { true } else { false } }
 }
 
 private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-private func grant(_ rights: Right..., to resource: String, deny: Bool = false) -> Grant {
-    Grant(Rights(rights), to: resource, isDenial: deny)!
+private func grant(_ rights: Permission..., to resource: String, deny: Bool = false) -> Grant {
+    Grant(PermissionSet(rights), to: resource, isDenial: deny)!
 }
 
 @Suite struct `Grants` {
@@ -76,17 +77,17 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             ])
         let zoe = store.keyspace.access.permissions(
             of: Principal(user: "zoe"), at: WallTime(milliseconds: 0))!
-        #expect(zoe.allow(.read, .kv, .name("app/a")))
-        #expect(!zoe.allow(.read, .kv, .name("app/secret/a")))
-        #expect(!zoe.allow(.watch, .kv, .name("app/secret/a")))
-        #expect(zoe.allow(.write, .kv, .name("app/secret/a")))
-        #expect(!zoe.allow(.read, .kv, .name("ap")))
-        #expect(!zoe.allow(.read, .kv, .all(.prefix(bytes("app/")))))
-        #expect(zoe.allow(.read, .kv, .all(.prefix(bytes("app/a")))))
-        #expect(zoe.allow(.read, .locks, .name("a")))
-        #expect(!zoe.allow(.acquire, .locks, .name("ab")))
-        #expect(zoe.sight(.read, .kv).parts.count == 2)
-        #expect(zoe.sight(.read, .queues).isEmpty)
+        #expect(zoe.allows(.read, .kv, .name("app/a")))
+        #expect(!zoe.allows(.read, .kv, .name("app/secret/a")))
+        #expect(!zoe.allows(.watch, .kv, .name("app/secret/a")))
+        #expect(zoe.allows(.write, .kv, .name("app/secret/a")))
+        #expect(!zoe.allows(.read, .kv, .name("ap")))
+        #expect(!zoe.allows(.read, .kv, .all(.prefix(bytes("app/")))))
+        #expect(zoe.allows(.read, .kv, .all(.prefix(bytes("app/a")))))
+        #expect(zoe.allows(.read, .locks, .name("a")))
+        #expect(!zoe.allows(.acquire, .locks, .name("ab")))
+        #expect(zoe.readableRanges(.read, .kv).parts.count == 2)
+        #expect(zoe.readableRanges(.read, .queues).isEmpty)
     }
 
     @Test func `of several roles add up, and those of a token are no more than its user's`() {
@@ -94,18 +95,18 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         store.add("a", [grant(.read, to: "kv:a*")])
         store.add("b", [grant(.read, to: "kv:b*")])
         _ = store.apply(.act(PutUser { ($0.user, $0.roles) = ("a", ["a", "b"]) }), by: "root")
-        func allows(_ who: String, _ key: String, at time: Int64 = 0) -> Bool? {
-            store.keyspace.access.permissions(of: Principal(who), at: WallTime(milliseconds: time))?
-                .allow(.read, .kv, .name(key))
+        func allows(_ principal: String, _ key: String, at time: Int64 = 0) -> Bool? {
+            store.keyspace.access.permissions(of: Principal(principal), at: WallTime(milliseconds: time))?
+                .allows(.read, .kv, .name(key))
         }
         #expect(allows("a", "ax") == true && allows("a", "bx") == true)
         let narrow = GuardedStore.token("t1") { ($0.roles, $0.timeToLive) = (["b", "admin"], 1_000) }
-        #expect(store.apply(.act(MakeToken { ($0.user, $0.token) = ("a", narrow) }), by: "a").denial == nil)
+        #expect(store.apply(.act(CreateToken { ($0.user, $0.token) = ("a", narrow) }), by: "a").denial == nil)
         #expect(allows("a:t1", "bx") == true && allows("a:t1", "ax") == false)
         #expect(allows("a:t1", "bx", at: 2_000) == nil)
         #expect(allows("b:t1", "bx") == nil)
         let scoped = GuardedStore.token("t2") { $0.scope = grant(.read, to: "kv:a1*") }
-        _ = store.apply(.act(MakeToken { ($0.user, $0.token) = ("a", scoped) }), by: "a")
+        _ = store.apply(.act(CreateToken { ($0.user, $0.token) = ("a", scoped) }), by: "a")
         #expect(allows("a:t2", "a1") == true && allows("a:t2", "ax") == false)
     }
 }
@@ -113,10 +114,10 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
 @Suite struct `Writes are judged where they are applied` {
     /// Each standalone operation, with the grants that it requires.
     static let operations: [(Store.Operation, [Grant])] = {
-        let seat = SeatName(.lock, "l")
+        let lock = LockID(.lock, "l")
         let (key, value) = (bytes("k"), bytes("1"))
         let task = NewTask(kind: "thumb", payload: [])
-        func own(_ rights: Right...) -> Grant { Grant(Rights(rights), to: "kv:k")! }
+        func own(_ rights: Permission...) -> Grant { Grant(PermissionSet(rights), to: "kv:k")! }
         return [
             (.put(key: key, value: value, guard: nil, returnPrevious: false), [own(.write)]),
             (.put(key: key, value: value, guard: .absent, returnPrevious: false), [own(.read, .write)]),
@@ -138,14 +139,14 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             ),
             (
                 .fenced(
-                    [Fence(seat, token: 1)], .put(key: key, value: value, guard: nil, returnPrevious: false)),
+                    [Fence(lock, token: 1)], .put(key: key, value: value, guard: nil, returnPrevious: false)),
                 [own(.write), grant(.read, to: "locks:l")]
             ),
             (
-                .act(GrantLease(LeaseTerms(id: "x", timeToLive: 9_000))),
+                .act(GrantLease(LeaseSettings(id: "x", timeToLive: 9_000))),
                 [grant(.acquire, to: "leases:x")]
             ),
-            (.act(GrantLease(LeaseTerms(timeToLive: 9_000))), [grant(.acquire, to: "leases:l-*")]),
+            (.act(GrantLease(LeaseSettings(timeToLive: 9_000))), [grant(.acquire, to: "leases:l-*")]),
             (.act(RenewLease(id: "s", timeToLive: nil)), [grant(.acquire, to: "leases:s")]),
             // Another user's key would be deleted with the lease.
             (
@@ -156,13 +157,13 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
                 .act(RevokeLease(id: "s")),
                 [grant(.acquire, to: "leases:s"), grant(.write, to: "kv:under")]
             ),
-            (.act(AcquireLock(SeatRequest(seat))), [grant(.acquire, to: "locks:l")]),
+            (.act(AcquireLock(LockRequest(lock))), [grant(.acquire, to: "locks:l")]),
             (
-                .act(AcquireLock(SeatRequest(seat, lease: "s"))),
+                .act(AcquireLock(LockRequest(lock, lease: "s"))),
                 [grant(.acquire, to: "locks:l"), grant(.acquire, to: "leases:s")]
             ),
-            (.act(ReleaseLock(seat, token: 1)), [grant(.acquire, to: "locks:l")]),
-            (.act(BreakLock(seat)), [grant(.write, to: "locks:l")]),
+            (.act(ReleaseLock(lock, token: 1)), [grant(.acquire, to: "locks:l")]),
+            (.act(BreakLock(lock)), [grant(.write, to: "locks:l")]),
             (.act(PutSemaphore("s", permits: 1)), [grant(.write, to: "semaphores:s")]),
             (.act(AddTask(task)), [grant(.write, to: "tasks:thumb")]),
             (
@@ -193,7 +194,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
                 [grant(.write, to: "queues:q"), grant(.write, to: "queues:dead")]
             ),
             (
-                .act(PutBarrier { ($0.barrier, $0.terms.parties) = ("b", 2) }),
+                .act(PutBarrier { ($0.barrier, $0.settings.parties) = ("b", 2) }),
                 [grant(.write, to: "barriers:b")]
             ),
             (
@@ -203,23 +204,23 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             (.act(PutGroup { $0.group = "g" }), [grant(.write, to: "groups:g")]),
             (.act(JoinGroup { ($0.group, $0.worker) = ("g", "w") }), [grant(.acquire, to: "groups:g")]),
             (.act(ChangeMembers()), [grant(.admin, to: "cluster")]),
-            (.act(SwitchAccess { $0.isEnabled = true }), [grant(.admin, to: "auth")]),
+            (.act(SetAccessEnabled { $0.isEnabled = true }), [grant(.admin, to: "auth")]),
             (.act(PutRole { $0.role = "r" }), [grant(.admin, to: "auth")]),
-            (.act(PutLimits { $0.limits.user = "*" }), [grant(.admin, to: "auth")]),
-            (.act(DeleteLimits { $0.user = "*" }), [grant(.admin, to: "auth")]),
+            (.act(PutRateLimits { $0.limits.user = "*" }), [grant(.admin, to: "auth")]),
+            (.act(DeleteRateLimits { $0.user = "*" }), [grant(.admin, to: "auth")]),
             (.act(PutUser { $0.user = "x" }), [grant(.admin, to: "auth")]),
             (
-                .act(MakeToken { ($0.user, $0.token) = ("root", GuardedStore.token("t9")) }),
+                .act(CreateToken { ($0.user, $0.token) = ("root", GuardedStore.token("t9")) }),
                 [grant(.admin, to: "auth")]
             ),
-            (.act(EndToken { $0.id = "t0" }), [grant(.admin, to: "auth")]),
+            (.act(RevokeToken { $0.id = "t0" }), [grant(.admin, to: "auth")]),
         ]
     }()
 
     /// Returns a store with a lease that has one key attached.
     private static func store() -> GuardedStore {
         var store = GuardedStore()
-        _ = store.apply(.act(GrantLease(LeaseTerms(id: "s", timeToLive: 60_000))), by: "root")
+        _ = store.apply(.act(GrantLease(LeaseSettings(id: "s", timeToLive: 60_000))), by: "root")
         _ = store.apply(
             .leasedPut(
                 key: bytes("under"), value: [1], guard: nil, returnPrevious: false, lease: .existing("s")),
@@ -271,11 +272,11 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
             ),
             (only(.value(key: key, .equal, [1])), [grant(.read, to: "kv:k")]),
             (only(.revision(key: key, .equal, 1)), [grant(.read, to: "kv:k")]),
-            (only(.lease(key: key, "s", isWanted: true)), [grant(.read, to: "kv:k")]),
+            (only(.lease(key: key, "s", expected: true)), [grant(.read, to: "kv:k")]),
             (only(.count(.prefix(key), .equal, 1)), [grant(.read, to: "kv:k*")]),
-            (only(.leaseExists("s", isWanted: true)), [grant(.read, to: "leases:s")]),
+            (only(.leaseExists("s", expected: true)), [grant(.read, to: "leases:s")]),
             (
-                only(.held(Fence(SeatName(.lock, "l"), token: 1), isWanted: true)),
+                only(.held(Fence(LockID(.lock, "l"), token: 1), expected: true)),
                 [grant(.read, to: "locks:l")]
             ),
         ]
@@ -285,20 +286,20 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         for (transaction, grants) in Self.steps {
             let nested = Transaction(then: [.transaction(transaction)])
             let other = Transaction(then: [], otherwise: [.transaction(transaction)])
-            for (place, wrapped) in [transaction, nested, other].enumerated() {
+            for (index, wrapped) in [transaction, nested, other].enumerated() {
                 var store = Self.store()
                 #expect(store.apply(.transaction(wrapped)).denial == .unknownPrincipal)
                 store.add("none", [])
                 #expect(store.apply(.transaction(wrapped), by: "none").isDenied, "\(wrapped)")
-                let reader = store.keyspace.seen(by: Principal(user: "none"))
+                let reader = store.keyspace.restricted(to: Principal(user: "none"))
                 #expect(reader.evaluate(wrapped).isDenied, "\(wrapped)")
                 for left in grants.indices where grants.count > 1 {
                     store.add("some", [grants[left]])
-                    #expect(store.apply(.transaction(wrapped), by: "some").isDenied, "\(place) \(wrapped)")
+                    #expect(store.apply(.transaction(wrapped), by: "some").isDenied, "\(index) \(wrapped)")
                 }
                 store.add("all", grants)
-                #expect(store.apply(.transaction(wrapped), by: "all").denial == nil, "\(place) \(wrapped)")
-                #expect(!store.keyspace.seen(by: Principal(user: "all")).evaluate(wrapped).isDenied)
+                #expect(store.apply(.transaction(wrapped), by: "all").denial == nil, "\(index) \(wrapped)")
+                #expect(!store.keyspace.restricted(to: Principal(user: "all")).evaluate(wrapped).isDenied)
             }
         }
     }
@@ -307,12 +308,12 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         var store = GuardedStore()
         let put = Store.Operation.put(key: bytes("k"), value: [1], guard: nil, returnPrevious: false)
         store.add("zoe", [])
-        #expect(store.apply(put, by: "zoe", once: OnceKey(key: "o", fingerprint: 1)).isDenied)
+        #expect(store.apply(put, by: "zoe", once: IdempotencyKey(key: "o", fingerprint: 1)).isDenied)
         store.add("zoe", [grant(.write, to: "kv:k")])
-        #expect(store.apply(put, by: "zoe", once: OnceKey(key: "o", fingerprint: 1)).denial == nil)
+        #expect(store.apply(put, by: "zoe", once: IdempotencyKey(key: "o", fingerprint: 1)).denial == nil)
         store.add("zoe", [])
         // The stored outcome is not replayed either.
-        #expect(store.apply(put, by: "zoe", once: OnceKey(key: "o", fingerprint: 1)).isDenied)
+        #expect(store.apply(put, by: "zoe", once: IdempotencyKey(key: "o", fingerprint: 1)).isDenied)
         _ = store.apply(.act(DeleteUser { $0.user = "zoe" }), by: "root")
         #expect(store.apply(put, by: "zoe").denial == .unknownPrincipal)
         // Commands that nodes issue themselves still work.
@@ -325,38 +326,38 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         #expect(store.apply(.increment(key: bytes("n"), by: 1)).denial == nil)
         #expect(store.apply(.act(PutRole { $0.role = "r" })).denial == .unknownPrincipal)
         #expect(store.apply(.act(PutRole { $0.role = "r" }), by: "root").denial == nil)
-        #expect(store.apply(.act(FoundAccess { $0.user = "me" })).denial == .founded)
+        #expect(store.apply(.act(BootstrapAccess { $0.user = "me" })).denial == .alreadyBootstrapped)
     }
 }
 
 @Suite struct `Users` {
     @Test func `have limits as long as they are there`() throws {
         var store = GuardedStore()
-        func put(_ user: String, _ requests: Int?) -> AccessRefusal? {
-            let limits = UseLimits { ($0.user, $0.requests, $0.watches) = (user, requests, 0) }
-            return store.apply(.act(PutLimits { $0.limits = limits }), by: "root").denial
+        func put(_ user: String, _ requests: Int?) -> AccessRejection? {
+            let limits = RateLimits { ($0.user, $0.requests, $0.watches) = (user, requests, 0) }
+            return store.apply(.act(PutRateLimits { $0.limits = limits }), by: "root").denial
         }
         #expect(put("zoe", 5) == .userNotFound("zoe") && put("*", 9) == nil)
         store.add("zoe", [])
         #expect(put("zoe", 5) == nil)
         #expect(store.keyspace.access.limits["zoe"]?.requests == 5)
         #expect(store.keyspace.access.limits["*"]?.connections == nil)
-        #expect(store.keyspace.useLimits(after: nil, limit: 9).map(\.user) == ["*", "zoe"])
+        #expect(store.keyspace.rateLimits(after: nil, limit: 9).map(\.user) == ["*", "zoe"])
         #expect(Access(store.keyspace.coordination)?.limits == store.keyspace.access.limits)
         _ = store.apply(.act(DeleteUser { $0.user = "zoe" }), by: "root")
-        _ = store.apply(.act(DeleteLimits { $0.user = "*" }), by: "root")
+        _ = store.apply(.act(DeleteRateLimits { $0.user = "*" }), by: "root")
         #expect(store.keyspace.access.limits.isEmpty)
-        #expect(store.keyspace.useLimits(after: nil, limit: 9).isEmpty)
+        #expect(store.keyspace.rateLimits(after: nil, limit: 9).isEmpty)
     }
 
     @Test func `always have an administrator who can come in`() {
         var store = GuardedStore()
         #expect(store.apply(.act(DeleteUser { $0.user = "root" }), by: "root").denial == .lastAdministrator)
-        #expect(store.apply(.act(EndToken { $0.id = "t0" }), by: "root").denial == .lastAdministrator)
+        #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root").denial == .lastAdministrator)
         let fewer = PutUser { ($0.user, $0.roles) = ("root", []) }
         #expect(store.apply(.act(fewer), by: "root").denial == .lastAdministrator)
         #expect(store.keyspace.access.users["root"]?.isAdministrator == true)
-        let second = PutUser { ($0.user, $0.roles, $0.password) = ("two", ["admin"], Sealed([1])) }
+        let second = PutUser { ($0.user, $0.roles, $0.password) = ("two", ["admin"], Redacted([1])) }
         #expect(store.apply(.act(second), by: "root").denial == nil)
         #expect(store.apply(.act(DeleteUser { $0.user = "root" }), by: "root").denial == nil)
         #expect(store.keyspace.access.tokens.isEmpty)
@@ -368,7 +369,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         #expect(
             store.apply(.act(DeleteRole { $0.role = "zoe" }), by: "root").denial
                 == .roleInUse("zoe", by: "zoe"))
-        #expect(store.apply(.act(DeleteRole { $0.role = "admin" }), by: "root").denial == .fixedRole)
+        #expect(store.apply(.act(DeleteRole { $0.role = "admin" }), by: "root").denial == .builtInRole)
         let absent = PutUser { ($0.user, $0.roles) = ("x", ["none"]) }
         #expect(store.apply(.act(absent), by: "root").denial == .roleNotFound("none"))
     }
@@ -376,18 +377,18 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
     @Test func `choose their own passwords by showing them, and nothing else`() {
         var store = GuardedStore()
         store.add("zoe", [])
-        let password = PutUser { ($0.user, $0.password) = ("zoe", Sealed([2])) }
+        let password = PutUser { ($0.user, $0.password) = ("zoe", Redacted([2])) }
         #expect(store.apply(.act(password), by: "zoe").denial == nil)
         let login = GuardedStore.token("t1") { ($0.isLogin, $0.timeToLive) = (true, 9_000) }
         #expect(
-            store.apply(.act(MakeToken { ($0.user, $0.token) = ("zoe", login) }), by: "zoe").denial == nil)
+            store.apply(.act(CreateToken { ($0.user, $0.token) = ("zoe", login) }), by: "zoe").denial == nil)
         #expect(store.apply(.act(password), by: "zoe:t1").isDenied)
         #expect(store.apply(.act(PutUser { ($0.user, $0.roles) = ("zoe", ["admin"]) }), by: "zoe").isDenied)
         // A token cannot create one that outlives it.
-        let forever = MakeToken { ($0.user, $0.token) = ("zoe", GuardedStore.token("t2")) }
+        let forever = CreateToken { ($0.user, $0.token) = ("zoe", GuardedStore.token("t2")) }
         #expect(store.apply(.act(forever), by: "zoe:t1").isDenied)
         // Changing the password revokes login tokens.
-        let other = PutUser { ($0.user, $0.password) = ("zoe", Sealed([3])) }
+        let other = PutUser { ($0.user, $0.password) = ("zoe", Redacted([3])) }
         #expect(store.apply(.act(other), by: "zoe").denial == nil)
         #expect(store.keyspace.access.tokens["t1"] == nil)
     }
@@ -400,7 +401,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         #expect(restored.access.roles == store.keyspace.access.roles)
         #expect(restored.access.tokens == store.keyspace.access.tokens)
         #expect(restored.access.isEnabled && restored.access.version == store.keyspace.access.version)
-        let secret = PutUser { ($0.user, $0.password) = ("x", Sealed(Array("hunter2".utf8))) }
+        let secret = PutUser { ($0.user, $0.password) = ("x", Redacted(Array("hunter2".utf8))) }
         let text = "\(Store.Operation.act(secret))" + String(reflecting: secret)
         #expect(!text.contains("104") && !text.contains("hunter2"))
     }
@@ -414,7 +415,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
                 .put(key: bytes(key), value: bytes(key), guard: nil, returnPrevious: false), by: "root")
         }
         store.add("zoe", [grant(.read, to: "kv:b/*"), grant(.read, to: "kv:b/2", deny: true)])
-        let seen = store.keyspace.seen(by: Principal(user: "zoe"))
+        let seen = store.keyspace.restricted(to: Principal(user: "zoe"))
         func names(_ page: Page) -> [String] { page.rows.map { String(decoding: $0.key, as: UTF8.self) } }
         #expect(names(try seen.range(.all).get()) == ["b/1", "b/x/1", "b/x/2"])
         #expect(names(try seen.range(.all, descending: true).get()) == ["b/x/2", "b/x/1", "b/1"])
@@ -424,7 +425,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         #expect(try seen.countKeys(in: .all, at: Revision(5)).get() == 2)
         #expect(try seen.get(bytes("c")).get() == nil)
         #expect(seen.history(of: bytes("c")).changes.isEmpty)
-        let folded = try seen.fold(.all, by: bytes("/"), skipping: 2).get()
+        let folded = try seen.listDelimited(.all, by: bytes("/"), skipping: 2).get()
         #expect(folded.commonPrefixes == [bytes("b/x/")] && folded.rows.count == 1)
         let page = try seen.differences(in: .all, from: Revision(1), to: Revision(7), limit: 2).get()
         #expect(page.items.map(\.key) == [bytes("b/1"), bytes("b/x/1")] && page.more)
@@ -449,7 +450,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
 
     @Test(arguments: [0, 9]) func `shows no other keys of the past either`(deletionsAtOnce: Int) throws {
         var limits = Limits()
-        limits.deletionsAtOnce = deletionsAtOnce
+        limits.deletionBatchSize = deletionsAtOnce
         var store = GuardedStore(limits: limits)
         for key in ["a", "b/1", "b/2", "c"] {
             _ = store.apply(
@@ -459,7 +460,7 @@ private func grant(_ rights: Right..., to resource: String, deny: Bool = false) 
         let before = store.keyspace.revision
         _ = store.apply(.deleteRange(.all), by: "root")
         #expect(store.keyspace.isHistoryComplete == (deletionsAtOnce > 0))
-        let seen = store.keyspace.seen(by: Principal(user: "zoe"))
+        let seen = store.keyspace.restricted(to: Principal(user: "zoe"))
         #expect(try seen.range(.all).get().rows.isEmpty)
         #expect(try seen.range(.all, at: before).get().rows.map(\.key) == [bytes("b/1")])
         #expect(try seen.countKeys(in: .all, at: before).get() == 1)

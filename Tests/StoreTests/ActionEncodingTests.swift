@@ -12,7 +12,8 @@ private struct Transcript {
         guard case .coordinate(let command) = operation else { preconditionFailure("\(operation)") }
         let bytes = encoded(command)
         #expect(decoded(bytes) == command, "\(name)")
-        let space = operation.needsRoom ? "space" : store.keyspace.usesReserve(operation) ? "reserve" : "free"
+        let space =
+            operation.consumesSpace ? "space" : store.keyspace.usesReserve(operation) ? "reserve" : "free"
         let outcome = store.apply(operation)
         lines.append("\(name): \(space), \(operation.storedBytes) bytes, mutants \(mutantDigest(bytes))")
         append(">", bytes)
@@ -46,7 +47,7 @@ private struct Transcript {
     }
 }
 
-private func encoded(_ value: some Coded) -> [UInt8] {
+private func encoded(_ value: some BinaryCodable) -> [UInt8] {
     var writer = ByteWriter()
     value.encode(into: &writer)
     return writer.take()
@@ -70,10 +71,11 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
 @Suite struct ActionEncodingTests {
     @Test func `lease actions keep their bytes`() {
         var log = Transcript()
-        let terms = LeaseTerms(id: "L", timeToLive: 5_000, end: .release, lockDelay: 7, name: "n", meta: "m")
+        let terms = LeaseSettings(
+            id: "L", timeToLive: 5_000, end: .release, lockDelay: 7, name: "n", meta: "m")
         log.record("grant", .act(GrantLease(terms)))
         log.record("grant again", .act(GrantLease(terms)))
-        log.record("grant without id", .act(GrantLease(LeaseTerms(timeToLive: 1))))
+        log.record("grant without id", .act(GrantLease(LeaseSettings(timeToLive: 1))))
         log.record("renew", .act(RenewLease(id: "L", timeToLive: nil)))
         log.record("renew with ttl", .act(RenewLease(id: "L", timeToLive: 9)))
         log.record("revoke", .act(RevokeLease(id: "L")))
@@ -83,23 +85,23 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
 
     @Test func `lock actions keep their bytes`() {
         var log = Transcript()
-        let (lock, election) = (SeatName(.lock, "k"), SeatName(.election, "e"))
-        func acquire(_ name: String, _ request: SeatRequest) -> UInt64 {
+        let (lock, election) = (LockID(.lock, "k"), LockID(.election, "e"))
+        func acquire(_ name: String, _ request: LockRequest) -> UInt64 {
             let outcome = log.record(name, .act(AcquireLock(request)))
-            return if case .coordinated(.seat(.granted(let grant))) = outcome { grant.token } else { 0 }
+            return if case .coordinated(.lock(.granted(let grant))) = outcome { grant.token } else { 0 }
         }
-        let token = acquire("acquire", SeatRequest(lock, owner: "a", mode: .read))
-        _ = acquire("acquire held", SeatRequest(lock, owner: "b"))
-        _ = acquire("acquire and wait", SeatRequest(lock, owner: "b", wait: 50))
-        _ = acquire("acquire without lease", SeatRequest(lock, lease: "L"))
+        let token = acquire("acquire", LockRequest(lock, owner: "a", mode: .read))
+        _ = acquire("acquire held", LockRequest(lock, owner: "b"))
+        _ = acquire("acquire and wait", LockRequest(lock, owner: "b", wait: 50))
+        _ = acquire("acquire without lease", LockRequest(lock, lease: "L"))
         log.record("renew", .act(RenewLock(lock, token: token)))
         log.record("release", .act(ReleaseLock(lock, token: token)))
         log.record("renew released", .act(RenewLock(lock, token: token)))
         log.record("break", .act(BreakLock(lock)))
-        let leader = acquire("campaign", SeatRequest(election, owner: "c", priority: 3, value: "v"))
+        let leader = acquire("campaign", LockRequest(election, owner: "c", priority: 3, value: "v"))
         log.record("proclaim", .act(ProclaimValue(election, token: leader, value: "w")))
         log.record("put semaphore", .act(PutSemaphore("s", permits: 3)))
-        _ = acquire("acquire too many", SeatRequest(SeatName(.semaphore, "s"), permits: 4))
+        _ = acquire("acquire too many", LockRequest(LockID(.semaphore, "s"), permits: 4))
         log.expect(GoldenTranscripts.locks)
     }
 
@@ -143,7 +145,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
     @Test func `job actions keep their bytes`() {
         var log = Transcript()
         let begun = log.record("begin", .act(BeginJob(NewJob(.list([[1], [2], [3]])))))
-        guard case .coordinated(.job(.begun(let id, _))) = begun else {
+        guard case .coordinated(.job(.started(let id, _))) = begun else {
             Issue.record("\(begun)")
             return
         }
@@ -164,17 +166,17 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
 
     @Test func `participant actions keep their bytes`() {
         var log = Transcript()
-        var letter = LoggedLetter(
+        var message = OutgoingMessage(
             to: [.init(inbox: "p", isNode: false), .init(inbox: "q", isNode: false)], sender: "s",
             channel: "c", body: [1], timeToLive: 800)
-        letter.context = [2]
+        message.context = [2]
         log.record(
             "register",
             .act(RegisterParticipant(name: "p", home: "n1", moves: true, timeToLive: 9)))
-        log.record("send", .act(SendLoggedMessage(letter)))
+        log.record("send", .act(SendLoggedMessage(message)))
         log.record("acknowledge", .act(AcknowledgeInbox(inbox: "p", [1, 2, 3, 4])))
         log.record("remove", .act(RemoveParticipant(name: "p")))
-        log.record("send to nobody", .act(SendLoggedMessage(letter)))
+        log.record("send to nobody", .act(SendLoggedMessage(message)))
         log.expect(GoldenTranscripts.participants)
     }
 
@@ -188,15 +190,15 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         func bytes(_ count: Int) -> [UInt8] { Array(repeating: 0x61, count: count) }
         func text(_ count: Int) -> String { String(repeating: "a", count: count) }
         func names(_ count: Int) -> [String] { (0..<count).map { "n\(100_000 + $0)" } }
-        let (election, task, job) = (SeatName(.election, "e"), TaskID(1), JobID(1))
-        check(Limits.seatValueBytes) { .act(ProclaimValue(election, token: 1, value: text($0))) }
-        check(Int(Limits.seatPermits)) { .act(PutSemaphore("s", permits: UInt64($0))) }
+        let (election, task, job) = (LockID(.election, "e"), TaskID(1), JobID(1))
+        check(Limits.lockValueBytes) { .act(ProclaimValue(election, token: 1, value: text($0))) }
+        check(Int(Limits.semaphorePermits)) { .act(PutSemaphore("s", permits: UInt64($0))) }
         check(Limits.nameBytes) { .act(PutSemaphore(text($0), permits: 1)) }
         check(Limits.taskKinds) { .act(ClaimTasks(worker: "w", kinds: names($0), maximum: 1)) }
         check(Limits.taskClaims) { .act(ClaimTasks(worker: "w", kinds: [], maximum: $0)) }
-        check(Limits.taskNoteBytes) { .act(ReportTaskProgress(task, token: 1, bytes($0))) }
+        check(Limits.taskReportBytes) { .act(ReportTaskProgress(task, token: 1, bytes($0))) }
         check(Limits.taskResultBytes) { .act(CompleteTask(task, token: 1, result: bytes($0))) }
-        check(Limits.taskNoteBytes) {
+        check(Limits.taskReportBytes) {
             .act(FailTask(task, token: 1, reason: bytes($0), isFinal: true))
         }
         check(Int(Limits.queueMilliseconds)) {
@@ -211,7 +213,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         check(Limits.partResultBytes) {
             .act(CompletePart(job, part: 0, token: 1, .text, bytes($0)))
         }
-        check(Limits.taskNoteBytes) {
+        check(Limits.taskReportBytes) {
             .act(FailPart(job, part: 0, token: 1, reason: bytes($0), isFinal: true))
         }
         check(Limits.inboxMessages) {

@@ -20,7 +20,7 @@ import Testing
 
     @Test func `level zero is no level`() {
         var keyspace = Keyspace()
-        #expect(keyspace.apply(.coordinate(.agree(FormatLevel(0)))) == .refused(.malformedCommand))
+        #expect(keyspace.apply(.coordinate(.agree(FormatLevel(0)))) == .rejected(.malformedCommand))
         #expect(keyspace.agreedLevel == .first)
     }
 }

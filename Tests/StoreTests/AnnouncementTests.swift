@@ -28,14 +28,16 @@ import Testing
             let command = Command(
                 requestID: id, time: WallTime(milliseconds: 1),
                 operation: .coordinate(.announce(Self.said("a"))),
-                once: OnceKey(key: "k", fingerprint: 7))
+                idempotencyKey: IdempotencyKey(key: "k", fingerprint: 7))
             return store.keyspace.apply(command, index: store.keyspace.appliedIndex.next, term: Term(1))
         }
         let outcome = say(1)
         #expect(outcome == .coordinated(.announced(LogIndex(1))))
         let repeated = say(2)
         #expect(repeated == .replayed(outcome, original: RequestID(high: 1, low: 1)))
-        let told = store.keyspace.takeNews().count { if case .announced = $0 { true } else { false } }
+        let told = store.keyspace.takeNotifications().count {
+            if case .announced = $0 { true } else { false }
+        }
         #expect(told == 1)
     }
 

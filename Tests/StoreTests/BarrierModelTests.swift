@@ -44,8 +44,8 @@ private struct BarrierTrial {
         case 78 where random.below(3) == 0: delete()
         case 79..<84: abandon()
         case 84..<92:
-            store.apply(.act(GrantLease(LeaseTerms(id: "l\(random.below(3))", timeToLive: 1 << 40))))
-        default: store.pass(Int64(random.below(80)))
+            store.apply(.act(GrantLease(LeaseSettings(id: "l\(random.below(3))", timeToLive: 1 << 40))))
+        default: store.advance(Int64(random.below(80)))
         }
         checkSettled()
     }
@@ -102,23 +102,23 @@ private struct BarrierTrial {
         let outcome = store.barrier(
             .arrive("b", Arrival(member: member, wait: wait, lease: lease, parties: parties)), id: request)
         if let lease, store.keyspace.lease(lease) == nil {
-            #expect(outcome == .refused(.coordination(.leaseNotFound(lease))))
+            #expect(outcome == .rejected(.coordination(.leaseNotFound(lease))))
             return
         }
         var model = model ?? NaiveBarrier(parties: parties)
         defer { self.model = model }
-        if let place = model.released.firstIndex(of: member), !model.told.contains(member) {
+        if let index = model.released.firstIndex(of: member), !model.told.contains(member) {
             #expect(
                 outcome
                     == .barrier(
                         .released(
-                            generation: model.releasedGeneration, index: place + 1,
+                            generation: model.releasedGeneration, index: index + 1,
                             parties: model.released.count)))
             model.told.insert(member)
             return
         }
         if model.isBroken {
-            guard case .refused(.coordination(.barrier(.broken))) = outcome else {
+            guard case .rejected(.coordination(.barrier(.broken))) = outcome else {
                 Issue.record("a broken barrier let \(member) arrive: \(outcome)")
                 return
             }
@@ -152,12 +152,12 @@ private struct BarrierTrial {
         let wait = random.below(2) == 0 ? 0 : Int64(1 + random.below(100))
         let outcome = store.barrier(.leave("b", member: member, wait: wait), id: request)
         guard var model else {
-            #expect(outcome == .refused(.barrier(.notFound("b"))))
+            #expect(outcome == .rejected(.barrier(.notFound("b"))))
             return
         }
         defer { self.model = model }
-        if let place = model.arrived.firstIndex(of: member) {
-            model.arrived.remove(at: place)
+        if let index = model.arrived.firstIndex(of: member) {
+            model.arrived.remove(at: index)
             model.leases[member] = nil
             #expect(
                 outcome
@@ -176,7 +176,7 @@ private struct BarrierTrial {
                 : .left(generation: model.releasedGeneration, left: left, parties: parties)
             #expect(outcome == .barrier(expected))
             if waits { waiting[request] = (member, model.releasedGeneration, true) }
-        } else if case .refused = outcome {
+        } else if case .rejected = outcome {
         } else {
             Issue.record("\(member) left without having arrived: \(outcome)")
         }

@@ -5,8 +5,8 @@
 struct BarrierCommand {
     let action: any Action
 
-    static func configure(_ barrier: String, _ terms: BarrierTerms) -> BarrierCommand {
-        BarrierCommand(action: PutBarrier { ($0.barrier, $0.terms) = (barrier, terms) })
+    static func configure(_ barrier: String, _ terms: BarrierSettings) -> BarrierCommand {
+        BarrierCommand(action: PutBarrier { ($0.barrier, $0.settings) = (barrier, terms) })
     }
 
     static func arrive(_ barrier: String, _ arrival: Arrival) -> BarrierCommand {
@@ -42,7 +42,7 @@ extension Outcome {
     static func barrier(_ outcome: BarrierOutcome) -> Outcome { .done(outcome) }
 }
 
-extension BarrierTerms {
+extension BarrierSettings {
     init(parties: Int, timeToLive: Int64 = 0, isOnce: Bool = false) {
         self.init()
         (self.parties, self.timeToLive, generations) = (parties, timeToLive, isOnce ? .once : .cyclic)

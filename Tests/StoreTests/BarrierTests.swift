@@ -4,9 +4,9 @@ import Testing
 @testable import Store
 
 @Suite struct BarrierTests {
-    private func refusal(_ outcome: Outcome) -> BarrierRefusal? {
-        guard case .refused(.coordination(.barrier(let refusal))) = outcome else { return nil }
-        return refusal
+    private func rejection(_ outcome: Outcome) -> BarrierRejection? {
+        guard case .rejected(.coordination(.barrier(let rejection))) = outcome else { return nil }
+        return rejection
     }
 
     private func broken(_ generation: UInt64, _ cause: BarrierBreak.Cause) -> BarrierBreak {
@@ -16,7 +16,7 @@ import Testing
     /// Returns a store with a barrier `b`.
     private func store(_ parties: Int, timeToLive: Int64 = 0, isOnce: Bool = false) -> TimedStore {
         var store = TimedStore()
-        let terms = BarrierTerms(parties: parties, timeToLive: timeToLive, isOnce: isOnce)
+        let terms = BarrierSettings(parties: parties, timeToLive: timeToLive, isOnce: isOnce)
         store.barrier(.configure("b", terms))
         return store
     }
@@ -48,9 +48,9 @@ import Testing
         var store = store(2)
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: request)
-        store.pass(499)
+        store.advance(499)
         #expect(store.settled.isEmpty)
-        store.pass(1)
+        store.advance(1)
         #expect(store.settled[request] == .barrier(.arrived(generation: 1, arrived: 1, parties: 2)))
         #expect(
             store.barrier(.arrive("b", Arrival(member: "w1")))
@@ -64,7 +64,7 @@ import Testing
                 == .barrier(.arrived(generation: 2, arrived: 1, parties: 2)))
         for generation: UInt64 in [3, 9] {
             let arrival = Arrival(member: "w1", generation: generation)
-            #expect(refusal(store.barrier(.arrive("b", arrival))) == .otherGeneration("b", current: 2))
+            #expect(rejection(store.barrier(.arrive("b", arrival))) == .generationMismatch("b", current: 2))
         }
     }
 
@@ -72,11 +72,11 @@ import Testing
         var store = store(2)
         let (first, second) = (store.nextRequest(), store.nextRequest())
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: first)
-        store.pass(300)
+        store.advance(300)
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: second)
         #expect(store.settled[first] == .barrier(.arrived(generation: 1, arrived: 1, parties: 2)))
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: second)
-        store.pass(499)
+        store.advance(499)
         #expect(store.settled[second] == nil)
         store.barrier(.arrive("b", Arrival(member: "w2")))
         #expect(store.settled[second] == .barrier(.released(generation: 1, index: 1, parties: 2)))
@@ -84,18 +84,18 @@ import Testing
 
     @Test func `the end of a lease breaks it for all who wait, until it is reset`() {
         var store = store(3)
-        store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
+        store.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 5000)), id: request)
         store.barrier(.arrive("b", Arrival(member: "w2", lease: "l")))
-        store.pass(1000)
+        store.advance(1000)
         let cause = BarrierBreak.Cause.leaseEnded(member: "w2")
         #expect(store.settled[request] == .barrier(.broken(broken(1, cause))))
         #expect(store.keyspace.barrier("b")?.broken == cause && store.keyspace.barrier("b")?.arrived == 0)
         for command in [
             BarrierCommand.arrive("b", Arrival(member: "w1")), .leave("b", member: "w1", wait: 0),
         ] {
-            #expect(refusal(store.barrier(command)) == .broken(broken(1, cause)))
+            #expect(rejection(store.barrier(command)) == .broken(broken(1, cause)))
         }
         store.barrier(.reset("b"))
         #expect(store.keyspace.barrier("b")?.generation == 2 && store.keyspace.barrier("b")?.broken == nil)
@@ -104,19 +104,19 @@ import Testing
                 == .barrier(.arrived(generation: 2, arrived: 1, parties: 3)))
         #expect(
             store.barrier(.arrive("b", Arrival(member: "w2", lease: "l")))
-                == .refused(.coordination(.leaseNotFound("l"))))
+                == .rejected(.coordination(.leaseNotFound("l"))))
     }
 
     @Test func `the end of a lease after the release breaks nothing and counts as leaving`() {
         var store = store(2)
-        store.apply(.act(GrantLease(LeaseTerms(id: "l", timeToLive: 1000))))
+        store.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         store.barrier(.arrive("b", Arrival(member: "w1", lease: "l")))
         store.barrier(.arrive("b", Arrival(member: "w2")))
         let request = store.nextRequest()
         #expect(
             store.barrier(.leave("b", member: "w2", wait: 5000), id: request)
                 == .barrier(.leaving(generation: 1, left: 1, parties: 2)))
-        store.pass(1000)
+        store.advance(1000)
         #expect(store.settled[request] == .barrier(.left(generation: 1, left: 2, parties: 2)))
         #expect(store.keyspace.barrier("b")?.broken == nil && store.deadlines.isEmpty)
     }
@@ -134,11 +134,11 @@ import Testing
         }
         var store = store(2, timeToLive: 1000)
         let request = store.nextRequest()
-        store.pass(999)
+        store.advance(999)
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 5000)), id: request)
-        store.pass(999)
+        store.advance(999)
         #expect(store.settled.isEmpty)
-        store.pass(1)
+        store.advance(1)
         #expect(store.settled[request] == .barrier(.broken(broken(1, .deleted))))
         #expect(store.keyspace.barrier("b") == nil && store.keyspace.coordination.count == 0)
         #expect(store.deadlines.isEmpty)
@@ -149,7 +149,7 @@ import Testing
         for member in ["w1", "w2"] { store.barrier(.arrive("b", Arrival(member: member))) }
         let (first, second) = (store.nextRequest(), store.nextRequest())
         store.barrier(.leave("b", member: "w1", wait: 100), id: first)
-        store.pass(100)
+        store.advance(100)
         #expect(store.settled[first] == .barrier(.left(generation: 1, left: 1, parties: 2)))
         store.barrier(.leave("b", member: "w1", wait: 100), id: second)
         #expect(
@@ -157,7 +157,7 @@ import Testing
                 == .barrier(.left(generation: 1, left: 2, parties: 2)))
         #expect(store.settled[second] == .barrier(.left(generation: 1, left: 2, parties: 2)))
         #expect(
-            refusal(store.barrier(.leave("b", member: "w3", wait: 0))) == .notArrived("b", member: "w3"))
+            rejection(store.barrier(.leave("b", member: "w3", wait: 0))) == .notArrived("b", member: "w3"))
         #expect(store.deadlines.isEmpty)
     }
 
@@ -211,22 +211,22 @@ import Testing
 
     @Test func `parties make the barrier in passing, and are not changed under those who have arrived`() {
         var store = TimedStore()
-        #expect(refusal(store.barrier(.arrive("b", Arrival(member: "w1")))) == .notFound("b"))
+        #expect(rejection(store.barrier(.arrive("b", Arrival(member: "w1")))) == .notFound("b"))
         for command in [BarrierCommand.leave("b", member: "w", wait: 0), .reset("b"), .delete("b")] {
-            #expect(refusal(store.barrier(command)) == .notFound("b"))
+            #expect(rejection(store.barrier(command)) == .notFound("b"))
         }
         #expect(
             store.barrier(.arrive("b", Arrival(member: "w1", parties: 1)))
                 == .barrier(.released(generation: 1, index: 1, parties: 1)))
-        store.barrier(.configure("b", BarrierTerms(parties: 3)))
+        store.barrier(.configure("b", BarrierSettings(parties: 3)))
         store.barrier(.arrive("b", Arrival(member: "w1", parties: 3)))
         #expect(
-            refusal(store.barrier(.arrive("b", Arrival(member: "w2", parties: 2))))
-                == .otherParties("b", parties: 3))
+            rejection(store.barrier(.arrive("b", Arrival(member: "w2", parties: 2))))
+                == .partiesMismatch("b", parties: 3))
         #expect(
-            refusal(store.barrier(.configure("b", BarrierTerms(parties: 2))))
-                == .otherParties("b", parties: 3))
-        store.barrier(.configure("b", BarrierTerms(parties: 3, timeToLive: 10)))
+            rejection(store.barrier(.configure("b", BarrierSettings(parties: 2))))
+                == .partiesMismatch("b", parties: 3))
+        store.barrier(.configure("b", BarrierSettings(parties: 3, timeToLive: 10)))
         #expect(store.deadlines.count == 1)
     }
 }

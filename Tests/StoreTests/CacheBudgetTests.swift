@@ -5,14 +5,14 @@ import Testing
 
 extension TimedStore {
     fileprivate mutating func set(_ budget: CacheBudget) {
-        #expect(apply(.act(SetCacheBudget { $0.budget = budget })).given(CacheBudget.self) == budget)
+        #expect(apply(.act(SetCacheBudget { $0.budget = budget })).output(CacheBudget.self) == budget)
     }
 
     /// Applies an operation under an idempotency key.
     @discardableResult fileprivate mutating func apply(_ operation: Operation, key: String) -> Outcome {
         let command = Command(
             requestID: nextRequest(), time: WallTime(milliseconds: now), operation: operation,
-            once: OnceKey(key: key, fingerprint: 1))
+            idempotencyKey: IdempotencyKey(key: key, fingerprint: 1))
         return keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
     }
 
@@ -31,7 +31,7 @@ extension TimedStore {
 
 @Suite struct CacheBudgetTests {
     private let increment = Operation.increment(key: Array("n".utf8), by: 1)
-    private let evicted = Outcome.refused(.coordination(.outcomeEvicted))
+    private let evicted = Outcome.rejected(.coordination(.outcomeEvicted))
 
     /// A budget for about a hundred small records, and for the hashes of all that a test evicts.
     private var small: CacheBudget {
@@ -61,7 +61,7 @@ extension TimedStore {
         store.apply(increment, key: "first")
         store.flood(200)
         #expect(store.keyspace.memoryUsage[.evictedKeys] > 0)
-        for _ in 0...OutcomeHours.count { store.keyspace.coordination.endOutcomeHour() }
+        for _ in 0...OutcomeExpiry.count { store.keyspace.coordination.endOutcomeHour() }
         #expect(store.state(ofKey: "first") == .unknown)
         for _ in 0..<50 { store.apply(.compact(.zero)) }
         store.keyspace.coordination.endOutcomeHour()
@@ -75,10 +75,10 @@ extension TimedStore {
         let id = RequestID(high: 9 << 16, low: 9)
         store.apply(.cancel(.id(id)))
         store.flood(200)
-        #expect(!store.keyspace.coordination.has(RowKey(cancelled: id)))
+        #expect(!store.keyspace.coordination.contains(RowKey(cancelled: id)))
         store.keyspace = try store.keyspace.restored()
         #expect(store.keyspace.state(of: .id(id)) == .never)
-        #expect(store.apply(increment, id: id) == .refused(.cancelled))
+        #expect(store.apply(increment, id: id) == .rejected(.cancelled))
     }
 
     @Test func `large records displace each other, not the small ones`() {
@@ -135,7 +135,7 @@ extension TimedStore {
         store.set(small)
         #expect(store.keyspace.coordination.hasExcessOutcomes)
         store.set(small)
-        store.pass(10)
+        store.advance(10)
         let usage = store.keyspace.memoryUsage
         #expect(usage[.idempotencyRecords] <= 30_000 && usage[.finishedTasks] <= 30_000)
         #expect(store.state(ofKey: "flood-0") == .expired)
@@ -173,10 +173,10 @@ extension TimedStore {
         let plan = SchedulePlan(try Cron("* * * * *"), NewTask(kind: "k"), skipsOverlap: false)
         store.task(PutSchedule("s", plan))
         store.set(small.frozen(at: MemoryUsage()))
-        store.pass(60_000)
+        store.advance(60_000)
         #expect(store.keyspace.taskCounts.unfinished == 0 && store.keyspace.schedule("s")?.skipped == 1)
         store.set(small)
-        store.pass(60_000)
+        store.advance(60_000)
         #expect(store.keyspace.taskCounts.unfinished == 1)
     }
 

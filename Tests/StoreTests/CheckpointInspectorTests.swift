@@ -7,11 +7,11 @@ import Testing
 @Suite struct CheckpointInspectorTests {
     private static func inspect(_ bytes: [UInt8], inChunksOf size: Int = .max) throws -> Int {
         var inspector = CheckpointInspector()
-        var place = 0
-        while place < bytes.count {
-            let end = place + min(size, bytes.count - place)
-            try inspector.receive(Array(bytes[place..<end]))
-            place = end
+        var index = 0
+        while index < bytes.count {
+            let end = index + min(size, bytes.count - index)
+            try inspector.receive(Array(bytes[index..<end]))
+            index = end
         }
         try inspector.finish()
         return inspector.count
@@ -28,10 +28,10 @@ import Testing
 
     @Test func `every changed byte is detected`() {
         let bytes = CheckpointTests.sample().checkpoint()
-        for place in bytes.indices {
+        for index in bytes.indices {
             var changed = bytes
-            changed[place] ^= 1 << UInt8(place % 8)
-            #expect(throws: CheckpointError.self, "byte \(place)") {
+            changed[index] ^= 1 << UInt8(index % 8)
+            #expect(throws: CheckpointError.self, "byte \(index)") {
                 try Self.inspect(changed, inChunksOf: 100)
             }
         }
@@ -54,7 +54,7 @@ import Testing
         var blocks: [[UInt8]] = []
         while let block = writer.next() { blocks.append(block) }
         let offset = blocks[0].count
-        blocks[1][CheckpointFormat.frameCount] ^= 1
+        blocks[1][CheckpointFormat.frameSize] ^= 1
         #expect(throws: CheckpointError.corrupt(offset: offset, reason: "checksum")) {
             try Self.inspect(blocks.flatMap { $0 })
         }

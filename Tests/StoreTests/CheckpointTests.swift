@@ -22,7 +22,7 @@ import Testing
         keyspace.put("c", "3", under: .existing("w"), time: 900)
         for key in ["c", "t"] {
             let put = Store.Operation.leasedPut(
-                key: Array(key.utf8), value: [4], guard: nil, returnPrevious: false, lease: .kept)
+                key: Array(key.utf8), value: [4], guard: nil, returnPrevious: false, lease: .current)
             keyspace.apply(.typed("text/html; charset=utf-8", put), time: 1800)
         }
         keyspace.apply(.compact(Revision(3)), time: 2000)
@@ -77,7 +77,7 @@ import Testing
         keyspace.put("new", "1", time: 2500)
         let before = WallTime(milliseconds: 1999)
         var returned = keyspace
-        var hasReturned = returned.returnKeys(to: before)
+        var hasReturned = returned.revertKeys(to: before)
         #expect(hasReturned && returned.text() == then && returned.lease(ofKey: "held") == "stays")
         let restored = try returned.restored()
         #expect(restored.digest == returned.digest && restored.text() == then)
@@ -86,11 +86,11 @@ import Testing
         #expect(restored.revision == keyspace.revision)
 
         keyspace.lease(RevokeLease(id: "ends"))
-        hasReturned = keyspace.returnKeys(to: before)
+        hasReturned = keyspace.revertKeys(to: before)
         #expect(hasReturned && keyspace.text() == "a=1 b=1 held=1")
         keyspace.apply(.compact(keyspace.revision), time: 3000)
         let present = keyspace.digest
-        hasReturned = keyspace.returnKeys(to: before)
+        hasReturned = keyspace.revertKeys(to: before)
         #expect(!hasReturned && keyspace.digest == present)
     }
 
@@ -108,11 +108,11 @@ import Testing
 
     @Test func `every changed byte is detected`() {
         let bytes = Self.sample().checkpoint()
-        for place in bytes.indices {
+        for index in bytes.indices {
             for change: UInt8 in [1, 128, 255] {
                 var changed = bytes
-                changed[place] ^= change
-                #expect(throws: CheckpointError.self, "byte \(place)") {
+                changed[index] ^= change
+                #expect(throws: CheckpointError.self, "byte \(index)") {
                     try Keyspace.restored(changed)
                 }
             }
@@ -136,16 +136,16 @@ import Testing
         var blocks: [[UInt8]] = []
         while let block = writer.next() { blocks.append(block) }
         #expect(blocks.count == 7)
-        for place in blocks.indices {
+        for index in blocks.indices {
             var (without, twice) = (blocks, blocks)
-            without.remove(at: place)
-            twice.insert(blocks[place], at: place)
+            without.remove(at: index)
+            twice.insert(blocks[index], at: index)
             for changed in [without, twice] {
                 #expect(throws: CheckpointError.self) { try Keyspace.restored(changed.flatMap { $0 }) }
             }
-            guard place > 0 else { continue }
+            guard index > 0 else { continue }
             var exchanged = blocks
-            exchanged.swapAt(place, place - 1)
+            exchanged.swapAt(index, index - 1)
             #expect(throws: CheckpointError.self) { try Keyspace.restored(exchanged.flatMap { $0 }) }
         }
         #expect(throws: CheckpointError.notACheckpoint) { try Keyspace.restored(Array("PARTLY".utf8)) }

@@ -66,7 +66,7 @@ import Testing
         for end in 0..<bytes.count {
             var copy = keyspace
             let outcome = copy.apply(encoded: Array(bytes[..<end]), index: LogIndex(2), term: Term(1))
-            #expect(outcome == .refused(.malformedCommand))
+            #expect(outcome == .rejected(.malformedCommand))
             #expect(copy.revision == keyspace.revision && copy.lastTime == keyspace.lastTime)
         }
         #expect(keyspace.digest == before)
@@ -78,16 +78,16 @@ import Testing
         let bytes = Self.command(operation).encode()
         var keyspace = Keyspace()
         keyspace.put("a", "1")
-        for place in bytes.indices {
+        for index in bytes.indices {
             for change: UInt8 in [1, 2, 4, 8, 16, 32, 64, 128, 255] {
                 var changed = bytes
-                changed[place] ^= change
+                changed[index] ^= change
                 var copy = keyspace
                 let outcome = copy.apply(encoded: changed, index: LogIndex(2), term: Term(1))
                 if let command = try? Command(decoding: changed) {
                     #expect(command.encode() == changed, "accepted, but not what the encoder writes")
                 } else {
-                    #expect(outcome == .refused(.malformedCommand))
+                    #expect(outcome == .rejected(.malformedCommand))
                 }
             }
         }
@@ -131,11 +131,11 @@ import Testing
         let outcomes = [[], longest, longest + [7]].map { key in
             keyspace.apply(.put(key: key, value: [1], guard: nil, returnPrevious: false))
         }
-        #expect(outcomes[0] == .refused(.malformedCommand))
+        #expect(outcomes[0] == .rejected(.malformedCommand))
         #expect(
             outcomes[1]
                 == .put(PutOutcome(revision: Revision(2), createRevision: Revision(2), version: 1)))
-        #expect(outcomes[2] == .refused(.malformedCommand))
+        #expect(outcomes[2] == .rejected(.malformedCommand))
         #expect(keyspace.row(longest).map { $0?.valueCount } == .success(1))
     }
 }

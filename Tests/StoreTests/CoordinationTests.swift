@@ -71,7 +71,7 @@ import Testing
     private func sample() -> (keyspace: Keyspace, timer: UInt64) {
         var keyspace = Keyspace()
         let timer = keyspace.grant("a").timer
-        _ = keyspace.takeNews()
+        _ = keyspace.takeNotifications()
         return (keyspace, timer)
     }
 
@@ -79,18 +79,18 @@ import Testing
         var keyspace = Keyspace()
         let lease = keyspace.grant("a", ttl: 5_000)
         #expect(
-            keyspace.takeNews() == [
-                .armed(lease.timer, milliseconds: 5_000), .stepped(.lease("a", .granted)),
+            keyspace.takeNotifications() == [
+                .armed(lease.timer, milliseconds: 5_000), .transitioned(.lease("a", .granted)),
             ])
-        #expect(keyspace.takeNews().isEmpty)
+        #expect(keyspace.takeNotifications().isEmpty)
         keyspace.lease(RenewLease(id: "a", timeToLive: nil))
         let timer = keyspace.lease("a")?.timer ?? 0
         #expect(timer > lease.timer)
-        #expect(keyspace.takeNews() == [.disarmed(lease.timer), .armed(timer, milliseconds: 5_000)])
+        #expect(keyspace.takeNotifications() == [.disarmed(lease.timer), .armed(timer, milliseconds: 5_000)])
         keyspace.lease(RevokeLease(id: "a"))
         #expect(
-            keyspace.takeNews() == [
-                .disarmed(timer), .changed(RowKey(.lease, "a")), .stepped(.lease("a", .revoked)),
+            keyspace.takeNotifications() == [
+                .disarmed(timer), .changed(RowKey(.lease, "a")), .transitioned(.lease("a", .revoked)),
             ])
         #expect(keyspace.coordination.timerCount == 0)
     }
@@ -100,8 +100,8 @@ import Testing
         #expect(keyspace.fire([timer, timer, 99]) == .coordinated(.timers(1)))
         #expect(keyspace.lease("a") == nil)
         #expect(
-            keyspace.takeNews() == [
-                .disarmed(timer), .changed(RowKey(.lease, "a")), .stepped(.lease("a", .expired)),
+            keyspace.takeNotifications() == [
+                .disarmed(timer), .changed(RowKey(.lease, "a")), .transitioned(.lease("a", .expired)),
             ])
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
         keyspace.checkLeases()
@@ -113,8 +113,8 @@ import Testing
             #expect(keyspace.fire([timer], term: term) == .coordinated(.timers(0)))
             #expect(keyspace.lease("a")?.timer == timer)
         }
-        #expect(keyspace.takeNews().isEmpty)
-        let left = TimerCommand.TimeLeft(number: timer, milliseconds: 1)
+        #expect(keyspace.takeNotifications().isEmpty)
+        let left = TimerCommand.RemainingTime(number: timer, milliseconds: 1)
         #expect(
             keyspace.apply(.coordinate(.timers(.elapsed(term: Term(2), [left])))) == .coordinated(.timers(0)))
         #expect(remaining(keyspace) == [10_000])
@@ -133,7 +133,7 @@ import Testing
         for (told, expected) in [(20_000, 10_000), (4_000, 4_000), (5_000, 4_000), (-3, 0), (1, 0)]
             as [(Int64, Int64)]
         {
-            let left = TimerCommand.TimeLeft(number: timer, milliseconds: told)
+            let left = TimerCommand.RemainingTime(number: timer, milliseconds: told)
             keyspace.apply(
                 .coordinate(.timers(.elapsed(term: Term(1), [left, .init(number: 77, milliseconds: 3)]))))
             #expect(remaining(keyspace) == [expected])
@@ -159,27 +159,27 @@ import Testing
     }
 
     @Test func `a command names no more than the most timers`() {
-        let most = (0..<UInt64(TimerCommand.mostTimers)).map { $0 }
+        let maximum = (0..<UInt64(TimerCommand.maxTimers)).map { $0 }
         var keyspace = Keyspace()
-        #expect(keyspace.fire(most) == .coordinated(.timers(0)))
-        #expect(keyspace.fire(most + [1]) == .refused(.malformedCommand))
+        #expect(keyspace.fire(maximum) == .coordinated(.timers(0)))
+        #expect(keyspace.fire(maximum + [1]) == .rejected(.malformedCommand))
     }
 
     @Test func `commands of timers and leases that no client can mean are malformed`() {
         var keyspace = Keyspace()
         let wrong: [any LeaseAction] = [
-            GrantLease(LeaseTerms(timeToLive: 0)), GrantLease(LeaseTerms(timeToLive: -1)),
-            GrantLease(LeaseTerms(timeToLive: 1, lockDelay: -1)),
-            GrantLease(LeaseTerms(id: "", timeToLive: 1)),
-            GrantLease(LeaseTerms(id: "a\u{0}b", timeToLive: 1)),
-            GrantLease(LeaseTerms(id: "a\n", timeToLive: 1)),
-            GrantLease(LeaseTerms(id: String(repeating: "x", count: 101), timeToLive: 1)),
+            GrantLease(LeaseSettings(timeToLive: 0)), GrantLease(LeaseSettings(timeToLive: -1)),
+            GrantLease(LeaseSettings(timeToLive: 1, lockDelay: -1)),
+            GrantLease(LeaseSettings(id: "", timeToLive: 1)),
+            GrantLease(LeaseSettings(id: "a\u{0}b", timeToLive: 1)),
+            GrantLease(LeaseSettings(id: "a\n", timeToLive: 1)),
+            GrantLease(LeaseSettings(id: String(repeating: "x", count: 101), timeToLive: 1)),
             RenewLease(id: "a", timeToLive: -5),
         ]
         for command in wrong {
-            #expect(keyspace.lease(command) == .refused(.malformedCommand), "\(command)")
+            #expect(keyspace.lease(command) == .rejected(.malformedCommand), "\(command)")
         }
-        #expect(keyspace.put("k", "v", under: .own(milliseconds: 0)) == .refused(.malformedCommand))
+        #expect(keyspace.put("k", "v", under: .dedicated(milliseconds: 0)) == .rejected(.malformedCommand))
         #expect(keyspace.coordination.count == 0 && keyspace.revision == Revision(1))
     }
 }

@@ -79,7 +79,7 @@ func wallTime(_ text: String) -> WallTime {
         ("99999999999999999999 * * * *", .minute, "999"), ("* mon * * *", .hour, "mon"),
     ])
     func `what makes no sense is refused with the field`(text: String, field: Cron.Field, part: String) {
-        let mistake = #expect(throws: Cron.Mistake.self) { try Cron(text) }
+        let mistake = #expect(throws: Cron.CronParseError.self) { try Cron(text) }
         guard case .field(field, let reason) = mistake else {
             Issue.record("\(text): \(String(describing: mistake))")
             return
@@ -89,13 +89,13 @@ func wallTime(_ text: String) -> WallTime {
 
     @Test func `other mistakes`() {
         for text in ["30 2 30 2 *", "0 0 31 4,6,9,11 *", "0 0 30-31 feb *", "0 0 31 2 */2"] {
-            #expect(throws: Cron.Mistake.neverFires) { try Cron(text) }
+            #expect(throws: Cron.CronParseError.neverFires) { try Cron(text) }
         }
         #expect(throws: Never.self) { try Cron("0 0 31 2 mon") }
-        #expect(throws: Cron.Mistake.fieldCount(4)) { try Cron("* * * *") }
-        #expect(throws: Cron.Mistake.fieldCount(6)) { try Cron("0 * * * * *") }
-        #expect(throws: Cron.Mistake.fieldCount(0)) { try Cron("") }
-        #expect(throws: Cron.Mistake.word("@reboot")) { try Cron("@reboot") }
+        #expect(throws: Cron.CronParseError.fieldCount(4)) { try Cron("* * * *") }
+        #expect(throws: Cron.CronParseError.fieldCount(6)) { try Cron("0 * * * * *") }
+        #expect(throws: Cron.CronParseError.fieldCount(0)) { try Cron("") }
+        #expect(throws: Cron.CronParseError.unknownShorthand("@reboot")) { try Cron("@reboot") }
     }
 
     /// Compares with the dates of the `Date` header, which independent code computes.

@@ -14,8 +14,8 @@ struct LoggedChanges {
     var log = EventLog()
     var all: [Change] = []
     /// The number of oldest changes that were removed.
-    var forgotten = 0
-    var kept: ArraySlice<Change> { all[forgotten...] }
+    var removedCount = 0
+    var retained: ArraySlice<Change> { all[removedCount...] }
 
     mutating func add(_ key: String, at revision: UInt64) {
         let bytes = Array(key.utf8)
@@ -33,23 +33,23 @@ struct LoggedChanges {
 
     mutating func forget(_ count: Int) {
         for _ in 0..<count { log.removeFirst() }
-        forgotten += count
+        removedCount += count
     }
 
     /// Returns the indices of a key's retained changes, oldest first.
-    func places(of key: String) -> [Int] {
-        kept.indices.filter { all[$0].key == Array(key.utf8) }.map { $0 - forgotten }
+    func indices(of key: String) -> [Int] {
+        retained.indices.filter { all[$0].key == Array(key.utf8) }.map { $0 - removedCount }
     }
 
     /// Describes how the log differs from the reference list, or returns nil if they match.
     func check() -> String? {
-        if log.count != kept.count { return "\(log.count) changes instead of \(kept.count)" }
-        for (place, change) in kept.enumerated() {
-            let event = log[place]
-            if event.revision.rawValue != change.revision { return "revision at \(place)" }
-            if event.record.takeUnretainedValue() !== change.record { return "record at \(place)" }
-            let old = all[..<(forgotten + place)].last { $0.key == change.key }?.record
-            if event.superseded?.takeUnretainedValue() !== old { return "superseded at \(place)" }
+        if log.count != retained.count { return "\(log.count) changes instead of \(retained.count)" }
+        for (index, change) in retained.enumerated() {
+            let event = log[index]
+            if event.revision.rawValue != change.revision { return "revision at \(index)" }
+            if event.record.takeUnretainedValue() !== change.record { return "record at \(index)" }
+            let old = all[..<(removedCount + index)].last { $0.key == change.key }?.record
+            if event.superseded?.takeUnretainedValue() !== old { return "superseded at \(index)" }
         }
         return nil
     }
@@ -66,17 +66,17 @@ struct LoggedChanges {
             let count = random.below(5) == 0 ? 1 + random.below(7) : 1
             for key in 0..<count { changes.add("k\(key)", at: revision) }
         }
-        for forgotten in [0, 1, 100, 155, 1, 200] {
-            changes.forget(forgotten)
-            let kept = changes.kept.map(\.revision)
+        for removedCount in [0, 1, 100, 155, 1, 200] {
+            changes.forget(removedCount)
+            let retained = changes.retained.map(\.revision)
             for wanted in 0...(revision + 2) {
-                let expected = kept.firstIndex { $0 > wanted } ?? kept.count
-                let found = changes.log.firstPlace(after: Revision(wanted))
+                let expected = retained.firstIndex { $0 > wanted } ?? retained.count
+                let found = changes.log.firstIndex(after: Revision(wanted))
                 if found != expected { Issue.record("after \(wanted): \(found) instead of \(expected)") }
             }
         }
-        changes.forget(changes.kept.count)
-        #expect(changes.log.firstPlace(after: .zero) == 0)
+        changes.forget(changes.retained.count)
+        #expect(changes.log.firstIndex(after: .zero) == 0)
         #expect(changes.log.first?.revision == nil)
     }
 
@@ -86,14 +86,14 @@ struct LoggedChanges {
             for key in ["a", "b", "c", "d", "e"] { changes.add(key, at: UInt64(revision)) }
         }
         changes.forget(7)
-        for (place, change) in changes.all.enumerated() {
-            let expected = place < 7 ? nil : place - 7
-            #expect(changes.log.place(of: change.record) == expected)
+        for (index, change) in changes.all.enumerated() {
+            let expected = index < 7 ? nil : index - 7
+            #expect(changes.log.index(of: change.record) == expected)
         }
         let stranger = LoggedChanges.recordOf(key: "bb", revision: 20)
-        #expect(changes.log.place(of: stranger) == nil)
+        #expect(changes.log.index(of: stranger) == nil)
         let later = LoggedChanges.recordOf(key: "a", revision: 41)
-        #expect(changes.log.place(of: later) == nil)
+        #expect(changes.log.index(of: later) == nil)
     }
 
     // MARK: Links
@@ -109,31 +109,31 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [0, 1, 130, 700])
-    func `each change leads to the one before it, and jumps as far as it says`(forgotten: Int) {
+    func `each change leads to the one before it, and jumps as far as it says`(forgotten removedCount: Int) {
         var changes = Self.hot(900)
-        changes.forget(forgotten)
-        let places = changes.places(of: "hot")
-        for (number, place) in places.enumerated() {
-            #expect(changes.log.previous(of: place) == (number > 0 ? places[number - 1] : nil))
-            guard let jump = changes.log.jump(from: place) else { continue }
-            guard jump.steps <= number, places[number - jump.steps] == jump.place else {
-                Issue.record("\(place) jumps to \(jump)")
+        changes.forget(removedCount)
+        let indices = changes.indices(of: "hot")
+        for (number, index) in indices.enumerated() {
+            #expect(changes.log.previous(of: index) == (number > 0 ? indices[number - 1] : nil))
+            guard let jump = changes.log.jump(from: index) else { continue }
+            guard jump.steps <= number, indices[number - jump.steps] == jump.place else {
+                Issue.record("\(index) jumps to \(jump)")
                 continue
             }
         }
-        #expect(changes.log.jump(from: places[0]) == nil)
+        #expect(changes.log.jump(from: indices[0]) == nil)
     }
 
     @Test func `thousands of versions are passed in a few dozen steps`() {
         let changes = Self.hot(4000)
-        let places = changes.places(of: "hot")
-        for target in places {
-            var (place, steps) = (places.last!, 0)
-            while place > target {
-                if let jump = changes.log.jump(from: place), jump.place >= target {
-                    place = jump.place
+        let indices = changes.indices(of: "hot")
+        for target in indices {
+            var (index, steps) = (indices.last!, 0)
+            while index > target {
+                if let jump = changes.log.jump(from: index), jump.place >= target {
+                    index = jump.place
                 } else {
-                    place = changes.log.previous(of: place)!
+                    index = changes.log.previous(of: index)!
                 }
                 steps += 1
             }
@@ -142,13 +142,13 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [0, 5, 300])
-    func `the version in force at any revision is found`(forgotten: Int) {
+    func `the version in force at any revision is found`(forgotten removedCount: Int) {
         var changes = Self.hot(500)
-        changes.forget(forgotten)
+        changes.forget(removedCount)
         for key in ["hot", "cold0", "cold6"] {
             let versions = changes.all.filter { $0.key == Array(key.utf8) }
             // The version that the oldest retained change superseded is still readable.
-            let gone = changes.all[..<forgotten].count { $0.key == Array(key.utf8) }
+            let gone = changes.all[..<removedCount].count { $0.key == Array(key.utf8) }
             for revision in versions[max(0, gone - 1)].revision...510 {
                 let expected = versions.last { $0.revision <= revision }?.record
                 let found = changes.log.version(of: versions.last!.record, notAfter: Revision(revision))
@@ -176,13 +176,13 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [1, 200, 256, 300])
-    func `forgetting leaves copies what they had`(forgotten: Int) {
+    func `forgetting leaves copies what they had`(forgotten removedCount: Int) {
         var original = LoggedChanges()
         for number in 0..<600 { original.add("k\(number % 5)", at: UInt64(number + 2)) }
         let frozen = original
         var fork = original
-        original.forget(forgotten)
-        fork.forget(forgotten / 2)
+        original.forget(removedCount)
+        fork.forget(removedCount / 2)
         original.add("k1", at: 700)
         fork.add("k2", at: 700)
         #expect(original.check() == nil)

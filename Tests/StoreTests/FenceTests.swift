@@ -6,7 +6,7 @@ import Testing
 @testable import Store
 
 @Suite struct `Fences` {
-    private static let lock = SeatName(.lock, "x")
+    private static let lock = LockID(.lock, "x")
 
     private static func put(_ key: String, _ value: String, behind fences: Fence...) -> Store.Operation {
         .fenced(
@@ -15,11 +15,11 @@ import Testing
     }
 
     private static func stale(_ token: UInt64, _ current: UInt64?) -> Outcome {
-        .refused(.fenceStale(Fence(lock, token: token), current: current))
+        .rejected(.fenceStale(Fence(lock, token: token), current: current))
     }
 
     @Test func `hold as long as the lock is held, and tell who holds it after that`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         #expect(scene.lock("a") == "has it")
         #expect(scene.lock("b", wait: 9) == "waits at 1")
         let first = scene.token()
@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test func `end with the lease under which the lock is held`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.grantLease("l", delay: 1000)
         #expect(scene.lock("a", lease: "l") == "has it")
         let token = scene.token()
@@ -52,20 +52,20 @@ import Testing
     }
 
     @Test func `are all looked at, and cover readers, leaders and holders of permits`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         #expect(scene.lock("r", .read) == "has it" && scene.lock("s", .read) == "has it")
         let readers = ["r", "s"].map { Fence(Self.lock, token: scene.token(of: $0)) }
         #expect(scene.campaign("c") == "has it")
-        let leader = Fence(SeatName(.election, "e"), token: scene.token(SeatName(.election, "e")))
-        scene.seat(PutSemaphore("s", permits: 2))
+        let leader = Fence(LockID(.election, "e"), token: scene.token(LockID(.election, "e")))
+        scene.lock(PutSemaphore("s", permits: 2))
         #expect(scene.take("p") == "has it")
-        let permit = Fence(SeatName(.semaphore, "s"), token: scene.token(SeatName(.semaphore, "s")))
+        let permit = Fence(LockID(.semaphore, "s"), token: scene.token(LockID(.semaphore, "s")))
         #expect(!scene.apply(Self.put("k", "1", behind: readers[0], readers[1], leader, permit)).isRefused)
         // The same token is not valid for another lock.
-        let wrong = Fence(SeatName(.semaphore, "x"), token: readers[0].token)
+        let wrong = Fence(LockID(.semaphore, "x"), token: readers[0].token)
         #expect(
             scene.apply(Self.put("k", "2", behind: leader, wrong))
-                == .refused(.fenceStale(wrong, current: nil)))
+                == .rejected(.fenceStale(wrong, current: nil)))
         _ = scene.release("r")
         #expect(
             scene.apply(Self.put("k", "2", behind: permit, readers[0]))
@@ -74,7 +74,7 @@ import Testing
     }
 
     @Test func `stand before any operation, which does nothing then`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         #expect(scene.lock("a") == "has it")
         let fence = Fence(Self.lock, token: scene.token())
         _ = scene.release("a")
@@ -85,7 +85,7 @@ import Testing
             .increment(key: key, by: 1), .batch([BatchPut(key: key, value: [])], createOnly: false),
             .transaction(Transaction(then: [.delete(key: key, returnPrevious: false)])),
             .leasedPut(
-                key: key, value: [], guard: nil, returnPrevious: false, lease: .own(milliseconds: 5000)),
+                key: key, value: [], guard: nil, returnPrevious: false, lease: .dedicated(milliseconds: 5000)),
             .coordinate(.queue(.enqueue("q", NewMessage(body: [1])))),
         ]
         let rows = scene.keyspace.coordination.count
@@ -100,13 +100,13 @@ import Testing
         func apply(_ operation: Store.Operation, _ request: UInt64, key: String? = nil) -> Outcome {
             let command = Command(
                 requestID: RequestID(high: 1, low: request), time: WallTime(milliseconds: 5),
-                operation: operation, once: key.map { OnceKey(key: $0, fingerprint: 7) })
+                operation: operation, idempotencyKey: key.map { IdempotencyKey(key: $0, fingerprint: 7) })
             return keyspace.apply(
                 encoded: command.encode(), index: keyspace.appliedIndex.next, term: Term(1))
         }
         func acquire(_ request: UInt64) throws -> UInt64 {
-            let outcome = apply(.act(AcquireLock(SeatRequest(Self.lock))), request)
-            guard case .coordinated(.seat(.granted(let grant))) = outcome else {
+            let outcome = apply(.act(AcquireLock(LockRequest(Self.lock))), request)
+            guard case .coordinated(.lock(.granted(let grant))) = outcome else {
                 throw ByteReaderError.malformed
             }
             return grant.token
@@ -126,7 +126,7 @@ import Testing
         }
         let late = apply(write, 5, key: "late")
         #expect(late == Self.stale(first, nil))
-        #expect(keyspace.requests.find(RequestID(high: 1, low: 5))?.verdict == .conditionFailed)
+        #expect(keyspace.requests.find(RequestID(high: 1, low: 5))?.status == .conditionFailed)
         _ = try acquire(6)
         let original = RequestID(high: 1, low: 5)
         #expect(apply(write, 7, key: "late") == .replayed(late, original: original))
@@ -138,26 +138,26 @@ import Testing
 
     // MARK: Binary encoding
 
-    private static func encoded(_ operation: Store.Operation, once: OnceKey? = nil) -> [UInt8] {
+    private static func encoded(_ operation: Store.Operation, once: IdempotencyKey? = nil) -> [UInt8] {
         Command(
             requestID: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 3), operation: operation,
-            once: once
+            idempotencyKey: once
         ).encode()
     }
 
     @Test func `are read as they were written, with and without an idempotency key`() throws {
-        let many = (1...16).map { Fence(SeatName(.election, "ü/\($0)"), token: .max - $0) }
+        let many = (1...16).map { Fence(LockID(.election, "ü/\($0)"), token: .max - $0) }
         for fences in [[Fence(Self.lock, token: 1)], many] {
             for inner in CommandTests.operations {
                 let operation = Store.Operation.fenced(fences, inner)
                 #expect(try Command(decoding: Self.encoded(operation)).operation == operation)
             }
         }
-        let once = OnceKey(key: "k", fingerprint: 5)
+        let once = IdempotencyKey(key: "k", fingerprint: 5)
         let operation = Store.Operation.fenced(many, .compact(Revision(3)))
         let bytes = Self.encoded(operation, once: once)
         let command = try Command(decoding: bytes)
-        #expect(command.operation == operation && command.once == once)
+        #expect(command.operation == operation && command.idempotencyKey == once)
         for count in 0..<bytes.count {
             #expect(throws: CommandError.self) { try Command(decoding: Array(bytes[..<count])) }
         }
@@ -168,9 +168,9 @@ import Testing
         let fence = Fence(Self.lock, token: 1)
         let bad: [Store.Operation] = [
             .fenced([], compact), .fenced(Array(repeating: fence, count: 17), compact),
-            .fenced([Fence(SeatName(.lock, ""), token: 1)], compact),
-            .fenced([Fence(SeatName(.lock, "a\u{0}b"), token: 1)], compact),
-            .fenced([Fence(SeatName(.lock, String(repeating: "x", count: 256)), token: 1)], compact),
+            .fenced([Fence(LockID(.lock, ""), token: 1)], compact),
+            .fenced([Fence(LockID(.lock, "a\u{0}b"), token: 1)], compact),
+            .fenced([Fence(LockID(.lock, String(repeating: "x", count: 256)), token: 1)], compact),
             .fenced([fence], .fenced([fence], compact)),
         ]
         for operation in bad {
@@ -179,7 +179,7 @@ import Testing
             var keyspace = Keyspace()
             #expect(
                 keyspace.apply(encoded: bytes, index: LogIndex(1), term: Term(1))
-                    == .refused(.malformedCommand))
+                    == .rejected(.malformedCommand))
         }
         // An idempotency key must precede the fences.
         var writer = ByteWriter()
@@ -192,5 +192,5 @@ import Testing
 }
 
 extension Outcome {
-    fileprivate var isRefused: Bool { if case .refused = self { true } else { false } }
+    fileprivate var isRefused: Bool { if case .rejected = self { true } else { false } }
 }

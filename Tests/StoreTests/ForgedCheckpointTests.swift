@@ -17,7 +17,7 @@ struct ForgedCheckpoint {
         var age: UInt64 = 0
         var lease: String?
 
-        static func mark(_ key: String, _ revision: UInt64) -> Entry {
+        static func tombstone(_ key: String, _ revision: UInt64) -> Entry {
             Entry(key: key, value: "", version: 0, revision: revision, age: revision)
         }
     }
@@ -32,7 +32,7 @@ struct ForgedCheckpoint {
         Entry(key: "a", version: 2, revision: 6, age: 4), Entry(key: "b", revision: 4),
     ]
     /// A version of `a`, and one of `c`, which was deleted.
-    var history = [Entry(key: "a", revision: 2), Entry(key: "c", revision: 3), .mark("c", 7)]
+    var history = [Entry(key: "a", revision: 2), Entry(key: "c", revision: 3), .tombstone("c", 7)]
     /// Delta-encoded revisions and times, with each revision's number of changes.
     var times: [(revision: UInt64, time: UInt64, count: UInt64)] = [(4, 70, 1), (2, 10, 1), (1, 20, 1)]
     /// The format version. Version 1 had no leases and no rows.
@@ -114,13 +114,13 @@ struct ForgedCheckpoint {
 }
 
 /// One way to corrupt a checkpoint's contents.
-struct Lie: Sendable, CustomTestStringConvertible {
+struct Corruption: Sendable, CustomTestStringConvertible {
     let testDescription: String
-    let tell: @Sendable (inout ForgedCheckpoint) -> Void
+    let apply: @Sendable (inout ForgedCheckpoint) -> Void
 
-    init(_ description: String, _ tell: @escaping @Sendable (inout ForgedCheckpoint) -> Void) {
+    init(_ description: String, _ apply: @escaping @Sendable (inout ForgedCheckpoint) -> Void) {
         testDescription = description
-        self.tell = tell
+        self.apply = apply
     }
 }
 
@@ -158,53 +158,55 @@ struct Lie: Sendable, CustomTestStringConvertible {
     }
 
     static let wrongHistory = [
-        Lie("a superseded version that no change superseded") {
+        Corruption("a superseded version that no change superseded") {
             $0.history.insert(.init(key: "c", revision: 2), at: 1)
         },
-        Lie("a version of a key that has gone without a deletion") {
+        Corruption("a version of a key that has gone without a deletion") {
             $0.history.append(.init(key: "d", revision: 3))
         },
-        Lie("the mark of a deletion whose change is forgotten") { $0.history.append(.mark("d", 3)) },
-        Lie("the mark of a deletion, forgotten, and then a change of the key") {
-            $0.history += [.mark("d", 2), .init(key: "d", revision: 5)]
+        Corruption("the mark of a deletion whose change is forgotten") {
+            $0.history.append(.tombstone("d", 3))
+        },
+        Corruption("the mark of a deletion, forgotten, and then a change of the key") {
+            $0.history += [.tombstone("d", 2), .init(key: "d", revision: 5)]
             $0.times = [(4, 70, 1), (1, 0, 1), (1, 10, 1), (1, 20, 1)]
         },
-        Lie("a deletion later than the version that exists") {
-            $0.history.insert(.mark("b", 5), at: 1)
+        Corruption("a deletion later than the version that exists") {
+            $0.history.insert(.tombstone("b", 5), at: 1)
             $0.times = [(4, 70, 1), (1, 0, 1), (1, 10, 1), (1, 20, 1)]
         },
-        Lie("a deletion of a key that exists since long") {
+        Corruption("a deletion of a key that exists since long") {
             $0.items.append(.init(key: "e", revision: 2))
-            $0.history.append(.mark("e", 8))
+            $0.history.append(.tombstone("e", 8))
             $0.times.append((1, 0, 1))
         },
-        Lie("a version before that of a key that did not change since long") {
+        Corruption("a version before that of a key that did not change since long") {
             $0.items.append(.init(key: "e", revision: 2))
             $0.history.append(.init(key: "e", revision: 1))
         },
-        Lie("a superseded version later than the one that exists") {
+        Corruption("a superseded version later than the one that exists") {
             $0.history.insert(.init(key: "a", revision: 8), at: 1)
             $0.times.append((1, 0, 1))
         },
-        Lie("a superseded version as late as the one that exists") {
+        Corruption("a superseded version as late as the one that exists") {
             $0.history.insert(.init(key: "a", revision: 6), at: 1)
             $0.times[1].count = 2
         },
-        Lie("a change without a time") { $0.times.removeLast() },
-        Lie("a time without a change") { $0.times.append((1, 0, 1)) },
-        Lie("the time of another revision") { ($0.times[0].revision, $0.times[1].revision) = (5, 1) },
-        Lie("a revision with more changes than there are") { $0.times[2].count = 2 },
-        Lie("a number of changes beyond all bounds") { $0.times[2].count = UInt64(Int.max) },
-        Lie("a revision of two changes that were two revisions") {
+        Corruption("a change without a time") { $0.times.removeLast() },
+        Corruption("a time without a change") { $0.times.append((1, 0, 1)) },
+        Corruption("the time of another revision") { ($0.times[0].revision, $0.times[1].revision) = (5, 1) },
+        Corruption("a revision with more changes than there are") { $0.times[2].count = 2 },
+        Corruption("a number of changes beyond all bounds") { $0.times[2].count = UInt64(Int.max) },
+        Corruption("a revision of two changes that were two revisions") {
             $0.times = [(4, 70, 2), (3, 20, 1)]
         },
-        Lie("a change after the last time") { $0.lastTime = 99 },
+        Corruption("a change after the last time") { $0.lastTime = 99 },
     ]
 
     @Test(arguments: wrongHistory)
-    func `changes that do not account for the records are refused`(lie: Lie) throws {
+    func `changes that do not account for the records are refused`(lie: Corruption) throws {
         var forged = ForgedCheckpoint()
-        lie.tell(&forged)
+        lie.apply(&forged)
         let bytes = forged.bytes()
         #expect(
             throws: CheckpointError.corrupt(
@@ -213,57 +215,57 @@ struct Lie: Sendable, CustomTestStringConvertible {
     }
 
     static let wrongRecords = [
-        Lie("a current version that is the mark of a deletion") { $0.items[1] = .mark("b", 4) },
-        Lie("a mark of a deletion with a value") { $0.history[2].value = "v" },
-        Lie("a mark of a deletion that was made") { $0.history[2].age = 3 },
-        Lie("an empty key") { $0.items[0].key = "" },
-        Lie("a key that is too long") { $0.items[1].key = String(repeating: "b", count: 65_536) },
-        Lie("a record of no revision") { ($0.items[1].revision, $0.items[1].age) = (0, 0) },
-        Lie("a record of a revision to come") { $0.items[1].revision = 10 },
-        Lie("a record made at no revision") { $0.items[1].age = 4 },
-        Lie("a record made before all revisions") { $0.items[1].age = 5 },
-        Lie("items that are not in order") { $0.items.swapAt(0, 1) },
-        Lie("an item twice") { $0.items.append($0.items[1]) },
-        Lie("history that is not in the order of its keys") { $0.history.swapAt(0, 1) },
-        Lie("history that is not in the order of its revisions") { $0.history.swapAt(1, 2) },
-        Lie("a record of history twice") { $0.history.insert($0.history[0], at: 0) },
+        Corruption("a current version that is the mark of a deletion") { $0.items[1] = .tombstone("b", 4) },
+        Corruption("a mark of a deletion with a value") { $0.history[2].value = "v" },
+        Corruption("a mark of a deletion that was made") { $0.history[2].age = 3 },
+        Corruption("an empty key") { $0.items[0].key = "" },
+        Corruption("a key that is too long") { $0.items[1].key = String(repeating: "b", count: 65_536) },
+        Corruption("a record of no revision") { ($0.items[1].revision, $0.items[1].age) = (0, 0) },
+        Corruption("a record of a revision to come") { $0.items[1].revision = 10 },
+        Corruption("a record made at no revision") { $0.items[1].age = 4 },
+        Corruption("a record made before all revisions") { $0.items[1].age = 5 },
+        Corruption("items that are not in order") { $0.items.swapAt(0, 1) },
+        Corruption("an item twice") { $0.items.append($0.items[1]) },
+        Corruption("history that is not in the order of its keys") { $0.history.swapAt(0, 1) },
+        Corruption("history that is not in the order of its revisions") { $0.history.swapAt(1, 2) },
+        Corruption("a record of history twice") { $0.history.insert($0.history[0], at: 0) },
     ]
 
     static let wrongRows = [
-        Lie("rows in a file of version 1") { $0.version = 1 },
-        Lie("a row without a key") { $0.rows[0].key = [] },
-        Lie("a row of an unknown kind") { $0.rows[0].key = [0, 1] },
-        Lie("rows that are not in order") { $0.rows.swapAt(0, 1) },
-        Lie("a row twice") { $0.rows.append($0.rows[1]) },
-        Lie("one row more than there are") { $0.excess.rows = 1 },
-        Lie("a record under a lease without a name") { $0.items[0].lease = "" },
-        Lie("a record under a lease with a long name") {
+        Corruption("rows in a file of version 1") { $0.version = 1 },
+        Corruption("a row without a key") { $0.rows[0].key = [] },
+        Corruption("a row of an unknown kind") { $0.rows[0].key = [0, 1] },
+        Corruption("rows that are not in order") { $0.rows.swapAt(0, 1) },
+        Corruption("a row twice") { $0.rows.append($0.rows[1]) },
+        Corruption("one row more than there are") { $0.excess.rows = 1 },
+        Corruption("a record under a lease without a name") { $0.items[0].lease = "" },
+        Corruption("a record under a lease with a long name") {
             $0.items[0].lease = String(repeating: "l", count: Limits.leaseIDBytes + 1)
         },
     ]
 
     static let wrongNumbers = [
-        Lie("a revision without changes") { $0.times[1].count = 0 },
-        Lie("a revision twice") { $0.times[1].revision = 0 },
-        Lie("a revision beyond the last") { $0.times[2].revision = 4 },
-        Lie("a revision beyond all numbers") { $0.times[2].revision = .max },
-        Lie("a time beyond all numbers") { $0.times[2].time = UInt64(Int64.max) },
-        Lie("a step of time beyond all numbers") { $0.times[2].time = .max },
-        Lie("one item more than there are") { $0.excess.items = 1 },
-        Lie("one record of history more than there are") { $0.excess.history = 1 },
-        Lie("one change more than there are") { $0.excess.changes = 1 },
-        Lie("another checksum of the file") { $0.fileChecksumError = 1 },
-        Lie("a compact revision that is to come") { $0.compactRevision = 10 },
-        Lie("no revision") { ($0.revision, $0.compactRevision) = (0, 0) },
-        Lie("a revision that no store reaches") { $0.revision = 1 << 63 },
-        Lie("a time before 1970") { $0.lastTime = -1 },
-        Lie("more in the header than there should be") { $0.headerTail = [0] },
+        Corruption("a revision without changes") { $0.times[1].count = 0 },
+        Corruption("a revision twice") { $0.times[1].revision = 0 },
+        Corruption("a revision beyond the last") { $0.times[2].revision = 4 },
+        Corruption("a revision beyond all numbers") { $0.times[2].revision = .max },
+        Corruption("a time beyond all numbers") { $0.times[2].time = UInt64(Int64.max) },
+        Corruption("a step of time beyond all numbers") { $0.times[2].time = .max },
+        Corruption("one item more than there are") { $0.excess.items = 1 },
+        Corruption("one record of history more than there are") { $0.excess.history = 1 },
+        Corruption("one change more than there are") { $0.excess.changes = 1 },
+        Corruption("another checksum of the file") { $0.fileChecksumError = 1 },
+        Corruption("a compact revision that is to come") { $0.compactRevision = 10 },
+        Corruption("no revision") { ($0.revision, $0.compactRevision) = (0, 0) },
+        Corruption("a revision that no store reaches") { $0.revision = 1 << 63 },
+        Corruption("a time before 1970") { $0.lastTime = -1 },
+        Corruption("more in the header than there should be") { $0.headerTail = [0] },
     ]
 
     @Test(arguments: wrongRecords + wrongRows + wrongNumbers)
-    func `records and numbers that no store has are refused`(lie: Lie) {
+    func `records and numbers that no store has are refused`(lie: Corruption) {
         var forged = ForgedCheckpoint()
-        lie.tell(&forged)
+        lie.apply(&forged)
         let error = #expect(throws: CheckpointError.self) { try Keyspace.restored(forged.bytes()) }
         guard case .corrupt(_, "contents") = error else {
             Issue.record("\(String(describing: error))")

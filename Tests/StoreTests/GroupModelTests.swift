@@ -7,7 +7,7 @@ import Testing
 /// acknowledges them. The model is independent of the store's assignment strategy.
 private struct Worker {
     var generation: UInt64
-    var told: Set<Int>
+    var assigned: Set<Int>
     var works: Set<Int>
 }
 
@@ -33,9 +33,9 @@ private struct GroupTrial {
         switch random.below(20) {
         case 0..<4:
             store.join("g", name, for: Int64(200 + random.below(3_000)))
-            hear(name)
+            receiveAssignment(name)
         case 4: store.group(.leave("g", worker: name))
-        case 5..<10: hear(name)
+        case 5..<10: receiveAssignment(name)
         case 10..<15: acknowledge(name)
         case 15:
             if random.below(8) == 0 {
@@ -45,17 +45,18 @@ private struct GroupTrial {
         case 16:
             let isSame = try store.restore()
             #expect(isSame)
-        default: store.pass(Int64(random.below(400)))
+        default: store.advance(Int64(random.below(400)))
         }
         check()
     }
 
     /// Delivers the current assignment to a worker, which starts its new partitions.
-    mutating func hear(_ name: String) {
+    mutating func receiveAssignment(_ name: String) {
         guard let assignment = store.keyspace.assignment(of: name, in: "g") else { return }
-        let told = Set(assignment.partitions.map(\.number))
+        let assigned = Set(assignment.partitions.map(\.number))
         let works = workers[name]?.works ?? []
-        workers[name] = Worker(generation: assignment.generation, told: told, works: works.union(told))
+        workers[name] = Worker(
+            generation: assignment.generation, assigned: assigned, works: works.union(assigned))
     }
 
     mutating func acknowledge(_ name: String) {
@@ -63,12 +64,12 @@ private struct GroupTrial {
             #expect(store.sync("g", name).isRefused == true)
             return
         }
-        worker.works = worker.told
+        worker.works = worker.assigned
         workers[name] = worker
         let current = store.keyspace.groupMember(name, of: "g")?.generation
         let outcome = store.sync("g", name, worker.generation)
         #expect(outcome.isRefused == (worker.generation != current))
-        if case .synced(_, let released)? = outcome.given(GroupOutcome.self) {
+        if case .synced(_, let released)? = outcome.output(GroupOutcome.self) {
             seen["released", default: 0] += released
         } else {
             seen["late", default: 0] += 1
@@ -92,22 +93,22 @@ private struct GroupTrial {
             }
         }
         let places = store.keyspace.owners(in: "g")
-        for (partition, place) in places.enumerated() {
-            guard let owner = place.owner.map({ names[$0] }) else {
+        for (partition, index) in places.enumerated() {
+            guard let owner = index.owner.map({ names[$0] }) else {
                 #expect(names.isEmpty, "\(partition) has no owner")
                 continue
             }
             #expect(owners[partition] == nil || owners[partition] == owner)
             if let last = tokens[partition], last.owner != owner {
-                #expect(place.token > last.token)
+                #expect(index.token > last.token)
             }
-            tokens[partition] = (place.token, owner)
+            tokens[partition] = (index.token, owner)
         }
         let moving = places.count { $0.next != nil }
         #expect(store.keyspace.group("g")?.moving == moving)
         #expect(
             members.count(where: \.isRevoking) == Set(places.filter { $0.next != nil }.map(\.owner)).count)
-        if moving == 0, !names.isEmpty { checkShares(places.compactMap(\.owner), names) }
+        if moving == 0, !names.isEmpty { checkAssignment(places.compactMap(\.owner), names) }
         for step in store.steps {
             guard case .member(_, _, let from, let to, let cause) = step else { continue }
             #expect(cause.steps.contains { $0.from == from && $0.to == to }, "\(cause) \(from) \(to)")
@@ -117,13 +118,13 @@ private struct GroupTrial {
     }
 
     /// Checks that the settled assignment matches the strategy.
-    mutating func checkShares(_ owners: [Int], _ names: [String]) {
+    mutating func checkAssignment(_ owners: [Int], _ names: [String]) {
         seen["settled", default: 0] += 1
         switch strategy {
         case .roundRobin: #expect(owners == owners.indices.map { $0 % names.count })
         case .consistentHash:
             for (partition, owner) in owners.enumerated() {
-                let weights = names.map { PartitionShares.weight(fnv1a($0.utf8), partition) }
+                let weights = names.map { PartitionAssignor.weight(fnv1a($0.utf8), partition) }
                 #expect(weights[owner] == weights.max())
             }
         case .sticky:
@@ -153,5 +154,5 @@ private struct GroupTrial {
 }
 
 extension Outcome {
-    fileprivate var isRefused: Bool { if case .refused = self { true } else { false } }
+    fileprivate var isRefused: Bool { if case .rejected = self { true } else { false } }
 }

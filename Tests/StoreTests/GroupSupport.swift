@@ -12,7 +12,7 @@ struct GroupCommand: Equatable {
         GroupCommand(
             PutGroup {
                 ($0.group, $0.partitions, $0.strategy) = (group, partitions, strategy)
-                $0.revocationTime = revocationTime
+                $0.revocationTimeout = revocationTime
             })
     }
 

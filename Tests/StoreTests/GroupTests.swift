@@ -18,7 +18,7 @@ extension TimedStore {
         -> GroupAssignment?
     {
         let outcome = group(.join(name, worker: worker, timeToLive: timeToLive))
-        guard case .joined(let assignment, _, _)? = outcome.given(GroupOutcome.self) else { return nil }
+        guard case .joined(let assignment, _, _)? = outcome.output(GroupOutcome.self) else { return nil }
         return assignment
     }
 
@@ -40,7 +40,7 @@ extension TimedStore {
     }
 
     /// Formats a member's assignment, such as `0 3 7`.
-    func told(_ name: String, _ worker: String) -> String {
+    func assignmentText(_ name: String, _ worker: String) -> String {
         guard let assignment = keyspace.assignment(of: worker, in: name) else { return "none" }
         return assignment.partitions.map { "\($0.number)" }.joined(separator: " ")
     }
@@ -49,14 +49,16 @@ extension TimedStore {
     /// next owner.
     func owners(_ name: String) -> String {
         let members = keyspace.groupMembers(of: name).map(\.worker)
-        return keyspace.owners(in: name).map { place in
-            (place.owner.map { members[$0] } ?? "-") + (place.next.map { ">" + members[$0] } ?? "")
+        return keyspace.owners(in: name).map { index in
+            (index.owner.map { members[$0] } ?? "-") + (index.next.map { ">" + members[$0] } ?? "")
         }.joined(separator: " ")
     }
 }
 
 @Suite struct GroupTests {
-    private func refused(_ refusal: GroupRefusal) -> Outcome { .refused(.coordination(.group(refusal))) }
+    private func refused(_ rejection: GroupRejection) -> Outcome {
+        .rejected(.coordination(.group(rejection)))
+    }
 
     @Test func `a partition goes on when its owner has given it up, and not before`() throws {
         var store = TimedStore()
@@ -68,7 +70,7 @@ extension TimedStore {
         let other = store.join("g", "b")
         let second = try #require(other)
         #expect(second.partitions.isEmpty && second.generation > first.generation)
-        #expect(store.owners("g") == "a a a>b a>b" && store.told("g", "a") == "0 1")
+        #expect(store.owners("g") == "a a a>b a>b" && store.assignmentText("g", "a") == "0 1")
         #expect(store.keyspace.group("g")?.isSettled == false)
         let token = store.keyspace.currentToken(ofPartition: 2, of: "g")
         #expect(token == first.generation, "it is its owner's until it says otherwise")
@@ -82,7 +84,7 @@ extension TimedStore {
             store.sync("g", "a", second.generation)
                 == .coordinated(
                     .group(.synced(generation: second.generation, released: 2))))
-        #expect(store.owners("g") == "a a b b" && store.told("g", "b") == "2 3")
+        #expect(store.owners("g") == "a a b b" && store.assignmentText("g", "b") == "2 3")
         #expect(store.keyspace.group("g")?.isSettled == true)
         let tokens = (0..<4).compactMap { store.keyspace.currentToken(ofPartition: $0, of: "g") }
         #expect(tokens[0] == token && tokens[1] == token, "what did not move was not disturbed")
@@ -95,14 +97,14 @@ extension TimedStore {
         store.make("g", 4, .sticky)
         store.join("g", "a", for: 1_000)
         store.join("g", "b", for: 5_000)
-        store.pass(900)
+        store.advance(900)
         #expect(store.owners("g") == "a a a>b a>b")
-        store.pass(200)
+        store.advance(200)
         #expect(store.owners("g") == "b b b b")
         store.join("g", "c", for: 5_000)
         #expect(store.group(.leave("g", worker: "b")) == .coordinated(.group(.left("b"))))
         #expect(store.owners("g") == "c c c c" && store.keyspace.leases(limit: 9).count == 1)
-        store.pass(6_000)
+        store.advance(6_000)
         #expect(store.owners("g") == "- - - -" && store.keyspace.leases(limit: 9).isEmpty)
         #expect(store.keyspace.currentToken(ofPartition: 0, of: "g") == nil)
     }
@@ -112,11 +114,11 @@ extension TimedStore {
         store.make("g", 6, .sticky, revocation: 1_000)
         store.join("g", "a")
         store.join("g", "b")
-        store.pass(900)
+        store.advance(900)
         store.join("g", "c")
-        store.pass(900)
+        store.advance(900)
         #expect(store.keyspace.groupMember("a", of: "g")?.isRevoking == true)
-        store.pass(200)
+        store.advance(200)
         #expect(store.owners("g").contains("a") == false && store.keyspace.group("g")?.isSettled == true)
         #expect(store.sync("g", "a", 1) == refused(.memberNotFound("g", worker: "a")))
         #expect(store.join("g", "a")?.partitions.isEmpty == true, "it may come back, as any other")
@@ -129,8 +131,8 @@ extension TimedStore {
         store.join("g", "b")
         #expect(store.owners("g") == "a a>b a a>b")
         store.group(.leave("g", worker: "b"))
-        #expect(store.owners("g") == "a a a a" && store.told("g", "a") == "0 1 2 3")
-        store.pass(5_000)
+        #expect(store.owners("g") == "a a a a" && store.assignmentText("g", "a") == "0 1 2 3")
+        store.advance(5_000)
         #expect(store.keyspace.groupMember("a", of: "g")?.isRevoking == false, "nor is it put out")
     }
 
@@ -173,11 +175,11 @@ extension TimedStore {
     /// Uses names that differ in the last letter, as worker names typically do.
     @Test func `weights share out evenly`() {
         for (members, partitions) in [(8, 4_096), (50, 4_096), (3, 1_024)] {
-            let shares = PartitionShares(
-                wanted: [Int?](repeating: nil, count: partitions),
+            let shares = PartitionAssignor(
+                targets: [Int?](repeating: nil, count: partitions),
                 owners: [Int?](repeating: nil, count: partitions),
                 members: (0..<members).map { "w\($0 + 10)" }, newcomers: []
-            ).share(by: .consistentHash)
+            ).assign(by: .consistentHash)
             let mean = Double(partitions) / Double(members)
             let excess = (0..<members).map { member in
                 let difference = Double(shares.count { $0 == member }) - mean
@@ -193,7 +195,7 @@ extension TimedStore {
         #expect(store.join("g", "a") == nil)
         store.make("g")
         let group = store.keyspace.group("g")
-        #expect(group?.partitions == 64 && group?.strategy == .sticky && group?.revocationTime == 30_000)
+        #expect(group?.partitions == 64 && group?.strategy == .sticky && group?.revocationTimeout == 30_000)
         store.make("g", 4)
         store.join("g", "a")
         store.join("g", "b")
@@ -201,7 +203,7 @@ extension TimedStore {
         #expect(store.owners("g") == "a a b b")
         #expect(store.make("g", 5) == refused(.hasMembers("g", 2)))
         #expect(store.make("g", 4, .roundRobin, revocation: 5).isRefused == false)
-        #expect(store.owners("g") == "a a>b b>a b" && store.keyspace.group("g")?.revocationTime == 5)
+        #expect(store.owners("g") == "a a>b b>a b" && store.keyspace.group("g")?.revocationTimeout == 5)
         #expect(store.group(.delete("g")) == .coordinated(.group(.deleted(members: 2))))
         #expect(store.keyspace.coordination.count == 0 && store.deadlines.isEmpty)
         for command in [
@@ -254,5 +256,5 @@ extension TimedStore {
 }
 
 extension Outcome {
-    fileprivate var isRefused: Bool { if case .refused = self { true } else { false } }
+    fileprivate var isRefused: Bool { if case .rejected = self { true } else { false } }
 }

@@ -21,7 +21,7 @@ extension Transaction.Step {
     /// Returns the conditions that do not hold.
     private func failed(_ conditions: [Transaction.Condition], in keyspace: Keyspace) -> [FailedCondition] {
         switch keyspace.evaluate(Transaction(conditions: conditions, then: [])) {
-        case .refused(.transaction(.conditionsFailed(let failed))): return failed
+        case .rejected(.transaction(.conditionsFailed(let failed))): return failed
         case .transaction(let outcome, _): return outcome.failed
         case let other:
             Issue.record("\(other)")
@@ -30,41 +30,41 @@ extension Transaction.Step {
     }
 
     @Test func `tokens are compared with those of writers, readers, leaders and holders of permits`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         #expect(scene.lock("w") == "has it" && scene.lock("r", .read, "rw") == "has it")
         #expect(scene.lock("s", .read, "rw") == "has it" && scene.campaign("c") == "has it")
-        scene.seat(PutSemaphore("s", permits: 2))
+        scene.lock(PutSemaphore("s", permits: 2))
         #expect(scene.take("p") == "has it")
         let names = [
-            SeatName(.lock, "x"), SeatName(.lock, "rw"), SeatName(.election, "e"),
-            SeatName(.semaphore, "s"),
+            LockID(.lock, "x"), LockID(.lock, "rw"), LockID(.election, "e"),
+            LockID(.semaphore, "s"),
         ]
         for name in names {
             let token = scene.token(name)
             let (current, stale) = (Fence(name, token: token), Fence(name, token: token + 1_000))
-            #expect(failed([.held(current, isWanted: true)], in: scene.keyspace) == [])
+            #expect(failed([.held(current, expected: true)], in: scene.keyspace) == [])
             #expect(
-                failed([.held(current, isWanted: false), .held(stale, isWanted: true)], in: scene.keyspace)
+                failed([.held(current, expected: false), .held(stale, expected: true)], in: scene.keyspace)
                     == [
                         FailedCondition(index: 0, found: token, revision: nil),
                         FailedCondition(index: 1, found: token, revision: nil),
                     ])
-            #expect(failed([.held(stale, isWanted: false)], in: scene.keyspace) == [])
+            #expect(failed([.held(stale, expected: false)], in: scene.keyspace) == [])
         }
-        let second = Fence(SeatName(.lock, "rw"), token: scene.token(SeatName(.lock, "rw"), of: "s"))
-        #expect(failed([.held(second, isWanted: true)], in: scene.keyspace) == [])
-        let free = Fence(SeatName(.lock, "none"), token: 1)
+        let second = Fence(LockID(.lock, "rw"), token: scene.token(LockID(.lock, "rw"), of: "s"))
+        #expect(failed([.held(second, expected: true)], in: scene.keyspace) == [])
+        let free = Fence(LockID(.lock, "none"), token: 1)
         #expect(
-            failed([.held(free, isWanted: true)], in: scene.keyspace)
+            failed([.held(free, expected: true)], in: scene.keyspace)
                 == [FailedCondition(index: 0, found: nil, revision: nil)])
     }
 
     @Test func `a nested transaction is chosen by a token`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         #expect(scene.lock("a") == "has it" && scene.lock("b", wait: 9) == "waits at 1")
-        let fence = Fence(SeatName(.lock, "x"), token: scene.token())
+        let fence = Fence(LockID(.lock, "x"), token: scene.token())
         let nested = Transaction(
-            conditions: [.held(fence, isWanted: true)], then: [.put("k", "mine")],
+            conditions: [.held(fence, expected: true)], then: [.put("k", "mine")],
             otherwise: [.put("k", "lost")])
         _ = scene.apply(.transaction(Transaction(then: [.transaction(nested)])))
         #expect(scene.keyspace.text() == "k=mine")
@@ -80,20 +80,20 @@ extension Transaction.Step {
     }
 
     @Test func `the lease of a key is compared, and none stands for the empty id`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.grantLease("web")
         _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .existing("web")), .put("b", "1")])))
         let holding: [Transaction.Condition] = [
-            .lease(key: bytes("a"), "web", isWanted: true), .lease(key: bytes("a"), "", isWanted: false),
-            .lease(key: bytes("b"), "", isWanted: true), .lease(key: bytes("b"), "web", isWanted: false),
-            .lease(key: bytes("none"), "", isWanted: true), .leaseExists("web", isWanted: true),
-            .leaseExists("other", isWanted: false),
+            .lease(key: bytes("a"), "web", expected: true), .lease(key: bytes("a"), "", expected: false),
+            .lease(key: bytes("b"), "", expected: true), .lease(key: bytes("b"), "web", expected: false),
+            .lease(key: bytes("none"), "", expected: true), .leaseExists("web", expected: true),
+            .leaseExists("other", expected: false),
         ]
         #expect(failed(holding, in: scene.keyspace) == [])
         let broken: [Transaction.Condition] = [
-            .lease(key: bytes("a"), "other", isWanted: true), .lease(key: bytes("b"), "web", isWanted: true),
-            .lease(key: bytes("none"), "", isWanted: false), .leaseExists("web", isWanted: false),
-            .leaseExists("other", isWanted: true),
+            .lease(key: bytes("a"), "other", expected: true), .lease(key: bytes("b"), "web", expected: true),
+            .lease(key: bytes("none"), "", expected: false), .leaseExists("web", expected: false),
+            .leaseExists("other", expected: true),
         ]
         #expect(
             failed(broken, in: scene.keyspace)
@@ -107,14 +107,14 @@ extension Transaction.Step {
     }
 
     @Test func `keys are put under leases at one revision, and end with them`() throws {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.grantLease("web")
         scene.keyspace.put("plain", "0")
         let outcome = scene.apply(
             .transaction(
                 Transaction(then: [
-                    .put("z", "1", .own(milliseconds: 5_000)), .put("y", "1", .existing("web")),
-                    .put("x", "1", .own(milliseconds: 5_000)), .put("plain", "1", .kept),
+                    .put("z", "1", .dedicated(milliseconds: 5_000)), .put("y", "1", .existing("web")),
+                    .put("x", "1", .dedicated(milliseconds: 5_000)), .put("plain", "1", .current),
                     .get(key: bytes("x")), .get(key: bytes("z")), .get(key: bytes("plain")),
                 ])))
         guard case .transaction(let done, let revision) = outcome else {
@@ -145,18 +145,18 @@ extension Transaction.Step {
     }
 
     @Test func `a key stays under its lease when that is asked for, and leaves it else`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.grantLease("web")
         let put = Transaction(then: [.put("a", "1", .existing("web")), .put("b", "1", .existing("web"))])
         _ = scene.apply(.transaction(put))
-        _ = scene.apply(.transaction(Transaction(then: [.put("a", "2", .kept), .put("b", "2")])))
+        _ = scene.apply(.transaction(Transaction(then: [.put("a", "2", .current), .put("b", "2")])))
         #expect(scene.keyspace.keys(ofLease: "web") == [bytes("a")])
         #expect(scene.keyspace.text() == "a=2 b=2")
     }
 
     @Test func `a private lease lives on when its key is taken from it and another is put under it`() {
-        var scene = SeatScene()
-        _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .own(milliseconds: 5_000))])))
+        var scene = LockFixture()
+        _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .dedicated(milliseconds: 5_000))])))
         let id = scene.keyspace.leases(limit: 1)[0].id
         // The deletion comes first in key order.
         _ = scene.apply(
@@ -170,21 +170,21 @@ extension Transaction.Step {
     }
 
     @Test func `a lease that is not there refuses all of it, before anything changes`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.keyspace.put("a", "1")
         let before = scene.keyspace
         let inner = Transaction(then: [
-            .put("b", "2", .own(milliseconds: 9_000)), .put("c", "2", .existing("none")),
+            .put("b", "2", .dedicated(milliseconds: 9_000)), .put("c", "2", .existing("none")),
         ])
         let outcome = scene.apply(.transaction(Transaction(then: [.put("a", "2"), .transaction(inner)])))
-        #expect(outcome == .refused(.transaction(.step(at: [1, 1], .leaseNotFound("none")))))
+        #expect(outcome == .rejected(.transaction(.step(at: [1, 1], .leaseNotFound("none")))))
         #expect(scene.keyspace.text() == "a=1" && scene.keyspace.revision == before.revision)
         #expect(scene.keyspace.coordination.lastNumber == before.coordination.lastNumber)
         #expect(scene.keyspace.coordination.count == 0)
     }
 
     @Test func `reads that are too much leave no lease behind`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         let big = [UInt8](repeating: 1, count: 1 << 20)
         for key in 0..<9 {
             _ = scene.apply(
@@ -192,26 +192,27 @@ extension Transaction.Step {
         }
         let number = scene.keyspace.coordination.lastNumber
         let steps: [Transaction.Step] = [
-            .put("k", "1", .own(milliseconds: 5_000)), .list(.prefix(bytes("big")), limit: 100),
+            .put("k", "1", .dedicated(milliseconds: 5_000)), .list(.prefix(bytes("big")), limit: 100),
         ]
         #expect(
-            scene.apply(.transaction(Transaction(then: steps))) == .refused(.transaction(.tooMuchRead)))
-        #expect(scene.keyspace.coordination.count == 0 && scene.keyspace.coordination.news.isEmpty)
+            scene.apply(.transaction(Transaction(then: steps))) == .rejected(.transaction(.readLimitExceeded))
+        )
+        #expect(scene.keyspace.coordination.count == 0 && scene.keyspace.coordination.notifications.isEmpty)
         #expect(scene.keyspace.coordination.lastNumber == number)
     }
 
     // MARK: Binary encoding
 
     private static let conditions: [Transaction.Condition] = [
-        .lease(key: [1], "web é", isWanted: true), .lease(key: [1], "", isWanted: false),
-        .leaseExists("x", isWanted: true), .leaseExists("x", isWanted: false),
-        .held(Fence(SeatName(.lock, "é/x"), token: .max), isWanted: true),
-        .held(Fence(SeatName(.semaphore, "s"), token: 1), isWanted: false),
+        .lease(key: [1], "web é", expected: true), .lease(key: [1], "", expected: false),
+        .leaseExists("x", expected: true), .leaseExists("x", expected: false),
+        .held(Fence(LockID(.lock, "é/x"), token: .max), expected: true),
+        .held(Fence(LockID(.semaphore, "s"), token: 1), expected: false),
     ]
     private static let steps: [Transaction.Step] = [
         .leasedPut(key: [1], value: [2, 3], returnPrevious: true, lease: .existing("web é")),
-        .leasedPut(key: [2], value: [], returnPrevious: false, lease: .kept),
-        .leasedPut(key: [3], value: [], returnPrevious: false, lease: .own(milliseconds: .max)),
+        .leasedPut(key: [2], value: [], returnPrevious: false, lease: .current),
+        .leasedPut(key: [3], value: [], returnPrevious: false, lease: .dedicated(milliseconds: .max)),
     ]
 
     private static func encoded(_ transaction: Transaction) -> [UInt8] {
@@ -234,15 +235,18 @@ extension Transaction.Step {
     @Test func `what breaks the limits is no command`() {
         let long = [UInt8](repeating: 1, count: Limits.leasedKeyBytes + 1)
         let put = Transaction(
-            then: [.leasedPut(key: long, value: [], returnPrevious: false, lease: .own(milliseconds: 1_000))])
+            then: [
+                .leasedPut(
+                    key: long, value: [], returnPrevious: false, lease: .dedicated(milliseconds: 1_000))
+            ])
         #expect(!put.isEncodable)
         let id = String(repeating: "x", count: Limits.leaseIDBytes + 1)
         let bad = [
             put,
-            Transaction(conditions: [.lease(key: [1], id, isWanted: true)], then: []),
-            Transaction(conditions: [.lease(key: [], "x", isWanted: true)], then: []),
-            Transaction(conditions: [.leaseExists("", isWanted: true)], then: []),
-            Transaction(conditions: [.held(Fence(SeatName(.lock, ""), token: 1), isWanted: true)], then: []),
+            Transaction(conditions: [.lease(key: [1], id, expected: true)], then: []),
+            Transaction(conditions: [.lease(key: [], "x", expected: true)], then: []),
+            Transaction(conditions: [.leaseExists("", expected: true)], then: []),
+            Transaction(conditions: [.held(Fence(LockID(.lock, ""), token: 1), expected: true)], then: []),
         ]
         for transaction in bad {
             #expect(throws: CommandError.malformed) {
@@ -250,27 +254,27 @@ extension Transaction.Step {
             }
         }
         // The lease and lock conditions support only equality comparisons.
-        var bytes = Self.encoded(Transaction(conditions: [.leaseExists("x", isWanted: true)], then: []))
-        let place = bytes.count - 5
-        #expect(Array(bytes[(place - 1)...]) == [7, 0, 1, 120, 0, 0])
-        bytes[place] = 2
+        var bytes = Self.encoded(Transaction(conditions: [.leaseExists("x", expected: true)], then: []))
+        let index = bytes.count - 5
+        #expect(Array(bytes[(index - 1)...]) == [7, 0, 1, 120, 0, 0])
+        bytes[index] = 2
         #expect(throws: CommandError.malformed) { try Command(decoding: bytes) }
     }
 
     @Test func `what is held under a lease is told with its token`() {
-        var scene = SeatScene()
+        var scene = LockFixture()
         scene.grantLease("l")
         #expect(scene.lock("a", lease: "l", "one") == "has it")
         #expect(scene.lock("b", .write, "two") == "has it")
         #expect(scene.lock("a", lease: "l", wait: 9, "two") == "waits at 1")
-        _ = scene.seat(
-            AcquireLock(SeatRequest(SeatName(.election, "e"), owner: "a", lease: "l")), by: "a")
-        let (one, e) = (SeatName(.lock, "one"), SeatName(.election, "e"))
+        _ = scene.lock(
+            AcquireLock(LockRequest(LockID(.election, "e"), owner: "a", lease: "l")), by: "a")
+        let (one, e) = (LockID(.lock, "one"), LockID(.election, "e"))
         let held = [Fence(one, token: scene.token(one)), Fence(e, token: scene.token(e))]
         #expect(scene.keyspace.fences(ofLease: "l", limit: 9) == held)
         #expect(scene.keyspace.fences(ofLease: "l", limit: 1) == [held[0]])
         #expect(scene.keyspace.fences(ofLease: "none", limit: 9) == [])
-        _ = scene.release("b", SeatName(.lock, "two"))
+        _ = scene.release("b", LockID(.lock, "two"))
         #expect(scene.keyspace.fences(ofLease: "l", limit: 9).count == 3)
         scene.expire("l")
         #expect(scene.keyspace.fences(ofLease: "l", limit: 9) == [])

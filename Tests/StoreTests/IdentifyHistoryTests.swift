@@ -38,7 +38,7 @@ import Testing
         var keyspace = Keyspace()
         apply(.coordinate(.agree(.historyIdentity)), to: &keyspace)
         apply(.put(key: [1], value: [2], guard: nil, returnPrevious: false), to: &keyspace)
-        apply(.act(GrantLease(LeaseTerms(timeToLive: 1_000))), to: &keyspace)
+        apply(.act(GrantLease(LeaseSettings(timeToLive: 1_000))), to: &keyspace)
         return keyspace
     }
 

@@ -35,8 +35,8 @@ private struct NaiveJob {
         finishedAt = now
     }
 
-    mutating func endSeat(_ place: Int, on part: Int, hasFailed: Bool, isFinal: Bool = false, at now: Int64) {
-        parts[part].claims.remove(at: place)
+    mutating func endSeat(_ index: Int, on part: Int, hasFailed: Bool, isFinal: Bool = false, at now: Int64) {
+        parts[part].claims.remove(at: index)
         parts[part].soleSince = now
         guard state == "running" else { return }
         if hasFailed { parts[part].failures += 1 }
@@ -93,9 +93,9 @@ private struct JobTrial {
             var next: (id: JobID, part: Int, claim: Int, end: Int64, token: UInt64)?
             for (id, job) in jobs {
                 for (part, record) in job.parts.enumerated() {
-                    for (place, claim) in record.claims.enumerated() where claim.end <= end {
+                    for (index, claim) in record.claims.enumerated() where claim.end <= end {
                         if let next, (next.end, next.token) < (claim.end, claim.token) { continue }
-                        next = (id, part, place, claim.end, claim.token)
+                        next = (id, part, index, claim.end, claim.token)
                     }
                 }
             }
@@ -103,7 +103,7 @@ private struct JobTrial {
             jobs[next.id]?.endSeat(next.claim, on: next.part, hasFailed: true, at: next.end)
             seen["timed out", default: 0] += 1
         }
-        store.pass(time)
+        store.advance(time)
         // Only a long interval makes the store remove finished jobs.
         if time >= Self.long { compare() }
     }
@@ -128,7 +128,7 @@ private struct JobTrial {
         let (worker, request) = (["w", "v", "u"][random.below(3)], store.nextRequest())
         guard job.state == "running" else {
             let outcome = store.job(ClaimPart(id, worker: worker), id: request)
-            #expect(outcome == .refused(.job(.finished(id, job.state))))
+            #expect(outcome == .rejected(.job(.finished(id, job.state))))
             return
         }
         let isThere = store.keyspace.hasPart(of: id, for: worker)
@@ -147,23 +147,23 @@ private struct JobTrial {
             #expect(!late, "a straggler was not helped")
             return
         }
-        let place = Int(claimed.part)
-        #expect(claimed.token > greatest && claimed.failures == job.parts[place].failures)
-        #expect(job.parts[place].result == nil, "a part that is done was handed out")
+        let index = Int(claimed.part)
+        #expect(claimed.token > greatest && claimed.failures == job.parts[index].failures)
+        #expect(job.parts[index].result == nil, "a part that is done was handed out")
         greatest = claimed.token
         if let open {
-            #expect(place == open && !claimed.isBackup)
+            #expect(index == open && !claimed.isBackup)
         } else {
-            let part = job.parts[place]
+            let part = job.parts[index]
             #expect(claimed.isBackup && part.claims.count == 1 && part.claims[0].worker != worker)
             #expect(store.now - part.since >= job.new.backupAfter)
             seen["backed up", default: 0] += 1
         }
-        job.parts[place].wasTried = true
-        if job.parts[place].claims.isEmpty {
-            (job.parts[place].since, job.parts[place].soleSince) = (store.now, store.now)
+        job.parts[index].wasTried = true
+        if job.parts[index].claims.isEmpty {
+            (job.parts[index].since, job.parts[index].soleSince) = (store.now, store.now)
         }
-        job.parts[place].claims.append(
+        job.parts[index].claims.append(
             .init(
                 token: claimed.token, worker: worker, request: request, end: store.now + job.new.timeout))
         jobs[id] = job
@@ -179,52 +179,52 @@ private struct JobTrial {
         let command = make(id, number, token, kind)
         let outcome = store.job(command)
         guard var job = jobs[id] else {
-            #expect(outcome == .refused(.job(.notFound(id))))
+            #expect(outcome == .rejected(.job(.notFound(id))))
             return
         }
-        let place = Int(number)
-        if let result = job.parts[place].result {
+        let index = Int(number)
+        if let result = job.parts[index].result {
             if command is CompletePart, result.token == token {
                 #expect(outcome == .coordinated(.job(.done(id, part: number))))
                 seen["repeated", default: 0] += 1
             } else {
-                #expect(outcome == .refused(.job(.partDone(id, part: number))))
+                #expect(outcome == .rejected(.job(.partDone(id, part: number))))
                 seen["too late", default: 0] += 1
             }
             return
         }
         guard job.state == "running" else {
-            #expect(outcome == .refused(.job(.finished(id, job.state))))
+            #expect(outcome == .rejected(.job(.finished(id, job.state))))
             seen["called off", default: 0] += 1
             return
         }
-        guard let claim = job.parts[place].claims.firstIndex(where: { $0.token == token }) else {
-            #expect(outcome == .refused(.job(.notHolder(id, part: number, token: token))))
+        guard let claim = job.parts[index].claims.firstIndex(where: { $0.token == token }) else {
+            #expect(outcome == .rejected(.job(.notHolder(id, part: number, token: token))))
             seen["refused", default: 0] += 1
             return
         }
         switch command {
         case let complete as CompletePart:
             if job.new.combination == .sum, kind != .number {
-                #expect(outcome == .refused(.job(.unsuited(id, part: number, .sum, kind))))
+                #expect(outcome == .rejected(.job(.incompatibleResult(id, part: number, .sum, kind))))
                 return
             }
             #expect(outcome == .coordinated(.job(.done(id, part: number))))
-            job.parts[place].claims = []
-            job.parts[place].result = (token, complete.result)
+            job.parts[index].claims = []
+            job.parts[index].result = (token, complete.result)
             if job.done >= Int(job.new.quorum) { job.finish("completed", at: store.now) }
         case let fail as FailPart:
-            job.endSeat(claim, on: place, hasFailed: true, isFinal: fail.isFinal, at: store.now)
+            job.endSeat(claim, on: index, hasFailed: true, isFinal: fail.isFinal, at: store.now)
             guard case .coordinated(.job(.failed(_, _, let left))) = outcome else {
                 Issue.record("a valid token was refused: \(outcome)")
                 return
             }
             #expect((left == 0) == (job.state == "failed"))
         case is ReleasePart:
-            job.endSeat(claim, on: place, hasFailed: false, at: store.now)
+            job.endSeat(claim, on: index, hasFailed: false, at: store.now)
             #expect(outcome == .coordinated(.job(.released(id, part: number))))
         case is HeartbeatPart:
-            job.parts[place].claims[claim].end = store.now + job.new.timeout
+            job.parts[index].claims[claim].end = store.now + job.new.timeout
             #expect(outcome.isCoordination)
         default: Issue.record("not about a claim: \(command)")
         }
@@ -235,7 +235,7 @@ private struct JobTrial {
         guard let id = anyJob(), let job = jobs[id] else { return }
         let outcome = store.job(CancelJob(id))
         if ["completed", "failed"].contains(job.state) {
-            #expect(outcome == .refused(.job(.finished(id, job.state))))
+            #expect(outcome == .rejected(.job(.finished(id, job.state))))
         } else {
             #expect(outcome == .coordinated(.job(.cancelled(id))))
             if job.state == "running" { jobs[id]?.finish("cancelled", at: store.now) }
@@ -246,9 +246,9 @@ private struct JobTrial {
         guard let request = requests.popLast() else { return }
         var isHeld = false
         for (id, job) in jobs {
-            for (place, part) in job.parts.enumerated() {
+            for (index, part) in job.parts.enumerated() {
                 guard let claim = part.claims.firstIndex(where: { $0.request == request }) else { continue }
-                jobs[id]?.endSeat(claim, on: place, hasFailed: false, at: store.now)
+                jobs[id]?.endSeat(claim, on: index, hasFailed: false, at: store.now)
                 isHeld = true
             }
         }
@@ -263,10 +263,10 @@ private struct JobTrial {
                 forgotten += 1
                 continue
             }
-            #expect(kept.standing.name == job.state && Int(kept.done) == job.done, "\(id)")
+            #expect(kept.status.name == job.state && Int(kept.done) == job.done, "\(id)")
             let results = store.results(id)
-            for (place, part) in job.parts.enumerated() {
-                #expect(results[UInt32(place)] == part.result?.bytes, "the first result stays")
+            for (index, part) in job.parts.enumerated() {
+                #expect(results[UInt32(index)] == part.result?.bytes, "the first result stays")
             }
             if job.state == "running" {
                 #expect(Int(kept.claimed) == job.parts.count { !$0.claims.isEmpty })
@@ -304,7 +304,7 @@ private struct JobTrial {
         #expect(trial.forgotten > 20)
         // Cancel the remaining jobs, and let all of them expire.
         for id in trial.jobs.keys.sorted() { trial.store.job(CancelJob(id)) }
-        trial.store.pass(2 * Limits.finishedJobMilliseconds)
+        trial.store.advance(2 * Limits.finishedJobMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
     }

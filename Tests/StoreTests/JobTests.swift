@@ -16,7 +16,7 @@ extension TimedStore {
     mutating func begin(_ parts: NewJob.Parts, _ change: (inout NewJob) -> Void = { _ in }) -> JobID {
         var new = NewJob(parts)
         change(&new)
-        guard case .coordinated(.job(.begun(let id, _))) = job(BeginJob(new)) else {
+        guard case .coordinated(.job(.started(let id, _))) = job(BeginJob(new)) else {
             Issue.record("no job was begun")
             return JobID(0)
         }
@@ -43,9 +43,9 @@ extension TimedStore {
 }
 
 @Suite struct JobTests {
-    private func refusal(_ outcome: Outcome) -> JobRefusal? {
-        guard case .refused(.coordination(.job(let refusal))) = outcome else { return nil }
-        return refusal
+    private func rejection(_ outcome: Outcome) -> JobRejection? {
+        guard case .rejected(.coordination(.job(let rejection))) = outcome else { return nil }
+        return rejection
     }
 
     @Test func `each part goes to one worker, and the job is completed with the last`() {
@@ -62,35 +62,35 @@ extension TimedStore {
                     store.complete(parts[part], result) == .coordinated(.job(.done(id, part: UInt32(part)))))
             }
         }
-        #expect(store.keyspace.job(id)?.standing == .completed && store.changed.contains(.job(id)))
+        #expect(store.keyspace.job(id)?.status == .completed && store.changed.contains(.job(id)))
         #expect(store.results(id) == [0: [7], 1: [8], 2: [9]], "the first result of each stays")
-        #expect(refusal(store.job(ClaimPart(id, worker: "w"))) == .finished(id, "completed"))
-        #expect(refusal(store.job(CancelJob(id))) == .finished(id, "completed"))
+        #expect(rejection(store.job(ClaimPart(id, worker: "w"))) == .finished(id, "completed"))
+        #expect(rejection(store.job(CancelJob(id))) == .finished(id, "completed"))
         #expect(store.complete(parts[1]) == .coordinated(.job(.done(id, part: 1))), "also afterwards")
-        #expect(refusal(store.job(HeartbeatPart(id, part: 1, token: 1))) == .partDone(id, part: 1))
+        #expect(rejection(store.job(HeartbeatPart(id, part: 1, token: 1))) == .partDone(id, part: 1))
     }
 
     @Test func `a straggler's part goes to a second worker, and the first result wins`() {
         var store = TimedStore()
         let id = store.begin(2)
         let (slow, other) = (store.claim(id), store.claim(id, "v"))
-        store.pass(9_999)
+        store.advance(9_999)
         #expect(store.claim(id, "v") == nil)
         store.changed = []
-        store.pass(1)
+        store.advance(1)
         #expect(store.changed == [.returnedParts(id)], "who waits may look again")
         #expect(store.claim(id, "w") == nil, "never one's own")
         let backup = store.claim(id, "v")
         #expect(backup?.part == 0 && backup?.isBackup == true && backup?.token != slow?.token)
         #expect(store.claim(id, "w") == nil, "the other one is younger than the time that was measured")
-        store.pass(10_000)
+        store.advance(10_000)
         #expect(store.claim(id, "w")?.part == 1)
         #expect(store.claim(id, "u") == nil, "two at most have the same part")
         #expect(store.complete(backup, [5]) == .coordinated(.job(.done(id, part: 0))))
-        #expect(refusal(store.complete(slow, [6])) == .partDone(id, part: 0))
+        #expect(rejection(store.complete(slow, [6])) == .partDone(id, part: 0))
         #expect(store.results(id) == [0: [5]])
         store.complete(other)
-        #expect(store.keyspace.job(id)?.standing == .completed)
+        #expect(store.keyspace.job(id)?.status == .completed)
         let steps = store.steps.compactMap { step in
             if case .part(_, let part, let worker, _, let from, let to, let cause) = step {
                 "\(part) \(from)-\(to) \(cause) \(worker)"
@@ -109,15 +109,15 @@ extension TimedStore {
         var store = TimedStore()
         let id = store.begin(1) { ($0.timeout, $0.backupAfter) = (500, 60_000) }
         let old = store.claim(id)
-        store.pass(400)
+        store.advance(400)
         let kept = store.job(HeartbeatPart(id, part: 0, token: old?.token ?? 0))
         #expect(
             kept
                 == .coordinated(
-                    .job(.kept(id, part: 0, deadline: WallTime(milliseconds: store.now + 500)))))
-        store.pass(499)
+                    .job(.extended(id, part: 0, deadline: WallTime(milliseconds: store.now + 500)))))
+        store.advance(499)
         #expect(store.claim(id, "v") == nil)
-        store.pass(1)
+        store.advance(1)
         let new = store.claim(id, "v")
         #expect(new?.part == 0 && new?.failures == 1 && new?.isBackup == false)
         for token in [old?.token ?? 0, 0, 99] {
@@ -126,13 +126,13 @@ extension TimedStore {
                 HeartbeatPart(id, part: 0, token: token), ReleasePart(id, part: 0, token: token),
                 FailPart(id, part: 0, token: token, reason: [], isFinal: true),
             ] {
-                #expect(refusal(store.job(command)) == .notHolder(id, part: 0, token: token))
+                #expect(rejection(store.job(command)) == .notHolder(id, part: 0, token: token))
             }
         }
-        #expect(refusal(store.job(ReleasePart(id, part: 1, token: 1))) == .partNotFound(id, part: 1, of: 1))
-        #expect(refusal(store.job(ReleasePart(JobID(99), part: 0, token: 1))) == .notFound(JobID(99)))
+        #expect(rejection(store.job(ReleasePart(id, part: 1, token: 1))) == .partNotFound(id, part: 1, of: 1))
+        #expect(rejection(store.job(ReleasePart(JobID(99), part: 0, token: 1))) == .notFound(JobID(99)))
         store.complete(new)
-        #expect(store.keyspace.job(id)?.standing == .completed)
+        #expect(store.keyspace.job(id)?.status == .completed)
     }
 
     @Test func `a part that fails is tried again, after those that were never tried, until it is too much`() {
@@ -153,30 +153,30 @@ extension TimedStore {
         #expect(store.claim(id)?.failures == 0, "what was given back has not failed")
         #expect(store.job(fail(again)) == .coordinated(.job(.failed(id, part: 0, attemptsLeft: 0))))
         let failure = JobFailure(part: 0, isTimeout: false, reason: reason)
-        #expect(store.keyspace.job(id)?.standing == .failed(failure))
+        #expect(store.keyspace.job(id)?.status == .failed(failure))
 
         let other = store.begin(2)
         let part = store.claim(other)
         store.job(FailPart(other, part: 0, token: part?.token ?? 0, reason: reason, isFinal: true))
-        #expect(store.keyspace.job(other)?.standing == .failed(failure), "at once if that is final")
+        #expect(store.keyspace.job(other)?.status == .failed(failure), "at once if that is final")
         let late = store.begin(1) { ($0.maximumAttempts, $0.timeout) = (1, 100) }
         _ = store.claim(late)
-        store.pass(100)
+        store.advance(100)
         let timeout = JobFailure(part: 0, isTimeout: true, reason: [])
-        #expect(store.keyspace.job(late)?.standing == .failed(timeout))
+        #expect(store.keyspace.job(late)?.status == .failed(timeout))
     }
 
     @Test func `a job is given up only when nobody tries any more`() {
         var store = TimedStore()
         let id = store.begin(1) { ($0.maximumAttempts, $0.backupAfter) = (1, 100) }
         let slow = store.claim(id)
-        store.pass(100)
+        store.advance(100)
         let backup = store.claim(id, "v")
         let failed = store.job(
             FailPart(id, part: 0, token: slow?.token ?? 0, reason: [], isFinal: false))
         #expect(failed == .coordinated(.job(.failed(id, part: 0, attemptsLeft: 1))))
         store.complete(backup)
-        #expect(store.keyspace.job(id)?.standing == .completed)
+        #expect(store.keyspace.job(id)?.status == .completed)
     }
 
     @Test func `with a quorum the rest is called off`() {
@@ -184,14 +184,14 @@ extension TimedStore {
         let id = store.begin(5) { $0.quorum = 3 }
         let parts = (0..<4).map { _ in store.claim(id) }
         for part in parts[..<3] { store.complete(part) }
-        #expect(store.keyspace.job(id)?.standing == .completed)
-        #expect(refusal(store.complete(parts[3])) == .finished(id, "completed"))
+        #expect(store.keyspace.job(id)?.status == .completed)
+        #expect(rejection(store.complete(parts[3])) == .finished(id, "completed"))
         #expect(store.results(id).count == 3)
         let other = store.begin(2)
         let part = store.claim(other)
         #expect(store.job(CancelJob(other)) == .coordinated(.job(.cancelled(other))))
         #expect(store.job(CancelJob(other)) == .coordinated(.job(.cancelled(other))))
-        #expect(refusal(store.complete(part)) == .finished(other, "cancelled"))
+        #expect(rejection(store.complete(part)) == .finished(other, "cancelled"))
     }
 
     @Test func `a result that does not suit is refused, and the part stays claimed`() {
@@ -208,7 +208,7 @@ extension TimedStore {
                 if suited[combination, default: suited[.count] ?? []].contains(kind) {
                     #expect(outcome == .coordinated(.job(.done(id, part: 0))))
                 } else {
-                    #expect(refusal(outcome) == .unsuited(id, part: 0, combination, kind))
+                    #expect(rejection(outcome) == .incompatibleResult(id, part: 0, combination, kind))
                     #expect(store.keyspace.job(id)?.claimed == 1 && store.results(id).isEmpty)
                 }
             }
@@ -217,23 +217,25 @@ extension TimedStore {
         let parts = [store.claim(id), store.claim(id)].compactMap(\.self)
         store.job(CompletePart(id, part: 0, token: parts[0].token, .text, [1]))
         let mixed = store.job(CompletePart(id, part: 1, token: parts[1].token, .array, [1]))
-        #expect(refusal(mixed) == .unsuited(id, part: 1, .concat, .array), "texts and arrays don't mix")
+        #expect(
+            rejection(mixed) == .incompatibleResult(id, part: 1, .concat, .array),
+            "texts and arrays don't mix")
     }
 
     @Test func `a job holds so many bytes and no more`() {
         var store = TimedStore()
         let long = [UInt8](repeating: 49, count: Limits.partResultBytes)
         let id = store.begin(100)
-        var refused: JobRefusal?
-        while refused == nil, let part = store.claim(id) { refused = refusal(store.complete(part, long)) }
-        #expect(refused == .tooLong(id, Limits.jobBytes))
+        var refused: JobRejection?
+        while refused == nil, let part = store.claim(id) { refused = rejection(store.complete(part, long)) }
+        #expect(refused == .tooLarge(id, Limits.jobBytes))
         #expect(store.keyspace.job(id)?.done == 63 && store.keyspace.job(id)?.claimed == 1)
     }
 
     @Test func `a range is parted without gaps, at the ends of what numbers there are, too`() {
         func pieces(_ lower: Int64, _ upper: Int64, _ size: UInt64) -> [[Int64]] {
             guard let range = SplitRange(from: lower, to: upper, size: size) else { return [] }
-            return (0..<UInt32(range.count)).map { [range.piece($0).lower, range.piece($0).upper] }
+            return (0..<UInt32(range.count)).map { [range.chunk($0).lower, range.chunk($0).upper] }
         }
         #expect(pieces(0, 10, 4) == [[0, 4], [4, 8], [8, 10]])
         #expect(pieces(-5, 1, 3) == [[-5, -2], [-2, 1]])
@@ -254,17 +256,17 @@ extension TimedStore {
         let id = store.begin(.range(SplitRange(from: 0, to: 2_000, size: 1)!)) { $0.quorum = 1_200 }
         for _ in 0..<1_200 { store.complete(store.claim(id)) }
         _ = store.claim(id, id: nil)
-        #expect(store.keyspace.job(id)?.standing == .completed)
-        store.pass(Limits.finishedJobMilliseconds)
+        #expect(store.keyspace.job(id)?.status == .completed)
+        store.advance(Limits.finishedJobMilliseconds)
         #expect(store.keyspace.job(id) != nil)
-        var (most, count) = (0, store.keyspace.coordination.count)
+        var (maximum, count) = (0, store.keyspace.coordination.count)
         while store.nextDeadline != nil {
-            store.pass(max(0, (store.nextDeadline ?? 0) - store.now))
-            most = max(most, count - store.keyspace.coordination.count)
+            store.advance(max(0, (store.nextDeadline ?? 0) - store.now))
+            maximum = max(maximum, count - store.keyspace.coordination.count)
             count = store.keyspace.coordination.count
         }
         #expect(count == 0 && store.keyspace.coordination.byteCount == 0)
-        #expect(most <= Limits.sweepCount + 5)
+        #expect(maximum <= Limits.sweepCount + 5)
     }
 
     @Test func `a part whose claim nobody heard of is open again`() {
@@ -274,7 +276,7 @@ extension TimedStore {
         let part = store.claim(id, id: request)
         #expect(store.apply(.abandon(request)) == .coordinated(.abandoned(true)))
         #expect(store.apply(.abandon(request)) == .coordinated(.abandoned(false)))
-        #expect(refusal(store.complete(part)) == .notHolder(id, part: 0, token: part?.token ?? 0))
+        #expect(rejection(store.complete(part)) == .notHolder(id, part: 0, token: part?.token ?? 0))
         #expect(store.claim(id)?.failures == 0)
     }
 
@@ -302,12 +304,12 @@ extension TimedStore {
             bad(.list([[1]])) { $0.maximumAttempts = 0 }, ClaimPart(id, worker: ""),
             CompletePart(id, part: 1, token: 2, .array, long),
         ]
-        for (place, command) in (good + none).enumerated() {
+        for (index, command) in (good + none).enumerated() {
             var writer = ByteWriter()
             AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "command \(place)")
+            #expect(read == (index < good.count ? .act(AnyAction(command)) : nil), "command \(index)")
         }
         #expect(JobID("j-12") == JobID(12))
         for text in ["j-", "j-012", "12", "t-1", "j--1", "j-99999999999999999999"] {

@@ -21,7 +21,7 @@ import Testing
 
     @Test func `the shape of the trees and the backlog of history do not matter`() {
         var limits = Limits()
-        limits.deletionsAtOnce = 2
+        limits.deletionBatchSize = 2
         var (plain, lazy) = (Keyspace(), Keyspace(limits: limits, leafCapacity: 4, innerCapacity: 4))
         func both(_ change: (inout Keyspace) -> Void) {
             change(&plain)

@@ -64,7 +64,7 @@ import Testing
             var isFirst = true
             while isFirst || cursor != nil {
                 isFirst = false
-                let page = try keyspace.fold(
+                let page = try keyspace.listDelimited(
                     .prefix(Array(prefix.utf8)), by: Array("/".utf8), skipping: prefix.utf8.count, at: at,
                     limit: limit, after: cursor
                 ).get()
@@ -82,7 +82,7 @@ import Testing
         var keyspace = Keyspace()
         keyspace.apply(.put(key: [255, 255, 47], value: [], guard: nil, returnPrevious: false))
         keyspace.apply(.put(key: [255, 255, 255], value: [], guard: nil, returnPrevious: false))
-        let page = try keyspace.fold(.all, by: [255], skipping: 0).get()
+        let page = try keyspace.listDelimited(.all, by: [255], skipping: 0).get()
         #expect(page.commonPrefixes == [[255]] && page.rows.isEmpty && page.next == nil)
     }
 

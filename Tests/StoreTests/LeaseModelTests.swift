@@ -9,7 +9,7 @@ struct NaiveLeases {
         var timeToLive: Int64
         var remaining: Int64
         var timer: UInt64
-        var end: LeaseTerms.End
+        var end: LeaseSettings.EndAction
         var isPrivate: Bool
     }
     struct Key: Equatable {
@@ -28,10 +28,10 @@ struct NaiveLeases {
         if let old, old != lease { leave(old) }
     }
 
-    mutating func delete(_ doomed: [String]) {
-        let doomed = doomed.filter { keys[$0] != nil }
-        if !doomed.isEmpty { revision += 1 }
-        for key in doomed {
+    mutating func delete(_ toRemove: [String]) {
+        let toRemove = toRemove.filter { keys[$0] != nil }
+        if !toRemove.isEmpty { revision += 1 }
+        for key in toRemove {
             if let lease = keys.removeValue(forKey: key)?.lease { leave(lease) }
         }
     }
@@ -141,10 +141,10 @@ struct NaiveLeases {
 
     private static func grant(_ run: inout Run) {
         let (id, ttl) = (run.id(), Int64(run.random.below(5) + 1) * 1_000)
-        let end = run.random.below(3) == 0 ? LeaseTerms.End.release : .delete
-        let outcome = run.keyspace.lease(GrantLease(LeaseTerms(id: id, timeToLive: ttl, end: end)))
+        let end = run.random.below(3) == 0 ? LeaseSettings.EndAction.release : .delete
+        let outcome = run.keyspace.lease(GrantLease(LeaseSettings(id: id, timeToLive: ttl, end: end)))
         if run.model.leases[id] != nil {
-            #expect(outcome == .refused(.coordination(.leaseExists(id))))
+            #expect(outcome == .rejected(.coordination(.leaseExists(id))))
         } else if case .coordinated(.lease(.granted(let lease))) = outcome {
             #expect(lease.id == id && lease.grantedRevision.rawValue == run.model.revision)
             run.note("granted")
@@ -160,7 +160,7 @@ struct NaiveLeases {
         let ttl: Int64? = run.random.below(2) == 0 ? nil : Int64(run.random.below(5) + 1) * 1_000
         let outcome = run.keyspace.lease(RenewLease(id: id, timeToLive: ttl))
         guard var lease = run.model.leases[id] else {
-            #expect(outcome == .refused(.coordination(.leaseNotFound(id))))
+            #expect(outcome == .rejected(.coordination(.leaseNotFound(id))))
             return
         }
         guard case .coordinated(.lease(.renewed(let renewed))) = outcome else {
@@ -179,7 +179,7 @@ struct NaiveLeases {
         let id = run.id()
         let outcome = run.keyspace.lease(RevokeLease(id: id))
         guard run.model.leases[id] != nil else {
-            #expect(outcome == .refused(.coordination(.leaseNotFound(id))))
+            #expect(outcome == .rejected(.coordination(.leaseNotFound(id))))
             return
         }
         let keys = run.model.keys.values.count { $0.lease == id }
@@ -211,7 +211,7 @@ struct NaiveLeases {
     }
 
     private static func note(_ run: inout Run) {
-        var left: [TimerCommand.TimeLeft] = []
+        var left: [TimerCommand.RemainingTime] = []
         var numbers = run.model.leases.values.map(\.timer).sorted().filter { _ in run.random.below(2) == 0 }
         numbers.append(run.oldTimers.first ?? 1_000_000)
         for number in numbers {
@@ -228,7 +228,7 @@ struct NaiveLeases {
         switch run.random.below(4) {
         case 0:
             let ttl = Int64(run.random.below(5) + 1) * 1_000
-            guard case .put(let outcome) = run.keyspace.put(key, value, under: .own(milliseconds: ttl)),
+            guard case .put(let outcome) = run.keyspace.put(key, value, under: .dedicated(milliseconds: ttl)),
                 let id = outcome.lease, let lease = run.keyspace.lease(id)
             else {
                 Issue.record("not written")
@@ -240,13 +240,13 @@ struct NaiveLeases {
             run.model.write(key, value, under: id)
             run.note("own")
         case 1:
-            run.keyspace.put(key, value, under: .kept)
+            run.keyspace.put(key, value, under: .current)
             run.model.write(key, value, under: run.model.keys[key]?.lease)
         default:
             let id = run.id()
             let outcome = run.keyspace.put(key, value, under: .existing(id))
             guard run.model.leases[id] != nil else {
-                #expect(outcome == .refused(.coordination(.leaseNotFound(id))))
+                #expect(outcome == .rejected(.coordination(.leaseNotFound(id))))
                 return
             }
             run.model.write(key, value, under: id)
@@ -264,8 +264,8 @@ struct NaiveLeases {
                 (
                     lease.id,
                     NaiveLeases.Lease(
-                        timeToLive: lease.terms.timeToLive, remaining: remaining[lease.timer] ?? -1,
-                        timer: lease.timer, end: lease.terms.end, isPrivate: lease.isPrivate)
+                        timeToLive: lease.settings.timeToLive, remaining: remaining[lease.timer] ?? -1,
+                        timer: lease.timer, end: lease.settings.end, isPrivate: lease.isPrivate)
                 )
             })
         #expect(leases == model.leases, "step \(step)")

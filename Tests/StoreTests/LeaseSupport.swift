@@ -11,9 +11,9 @@ extension Keyspace {
 
     /// Grants a lease with this id, which must be unused.
     @discardableResult mutating func grant(
-        _ id: String, ttl: Int64 = 10_000, end: LeaseTerms.End = .delete
+        _ id: String, ttl: Int64 = 10_000, end: LeaseSettings.EndAction = .delete
     ) -> Lease {
-        let outcome = lease(GrantLease(LeaseTerms(id: id, timeToLive: ttl, end: end)))
+        let outcome = lease(GrantLease(LeaseSettings(id: id, timeToLive: ttl, end: end)))
         guard case .coordinated(.lease(.granted(let lease))) = outcome else {
             preconditionFailure("no lease: \(outcome)")
         }
@@ -56,7 +56,7 @@ extension Keyspace {
 
     /// Checks that the rows of leases, their timers and their keys are consistent.
     func checkLeases(
-        _ place: @autoclosure () -> String = "", sourceLocation: SourceLocation = #_sourceLocation
+        _ index: @autoclosure () -> String = "", sourceLocation: SourceLocation = #_sourceLocation
     ) {
         var faults: [String] = []
         var timers: [UInt64: String] = [:]
@@ -107,19 +107,20 @@ extension Keyspace {
         if leased != keyCount {
             faults.append("\(leased ?? -1) keys say that they have a lease, not \(keyCount)")
         }
-        #expect(faults.isEmpty, "\(place())", sourceLocation: sourceLocation)
+        #expect(faults.isEmpty, "\(index())", sourceLocation: sourceLocation)
     }
 }
 
 extension CommandTests {
     static let leases: [Store.Operation] = [
         .leasedPut(key: key, value: [1], guard: .absent, returnPrevious: true, lease: .existing("web é")),
-        .leasedPut(key: key, value: [], guard: nil, returnPrevious: false, lease: .kept),
-        .leasedPut(key: key, value: [7], guard: nil, returnPrevious: false, lease: .own(milliseconds: .max)),
-        .act(GrantLease(LeaseTerms(timeToLive: 1))),
+        .leasedPut(key: key, value: [], guard: nil, returnPrevious: false, lease: .current),
+        .leasedPut(
+            key: key, value: [7], guard: nil, returnPrevious: false, lease: .dedicated(milliseconds: .max)),
+        .act(GrantLease(LeaseSettings(timeToLive: 1))),
         .act(
             GrantLease(
-                LeaseTerms(
+                LeaseSettings(
                     id: "é 1", timeToLive: 86_400_000, end: .release, lockDelay: 5_000, name: "n",
                     meta: "{}"))),
         .act(RenewLease(id: "a", timeToLive: nil)),
@@ -128,7 +129,7 @@ extension CommandTests {
         .coordinate(.timers(.fire(term: Term(300), [1, 2, .max]))),
         .coordinate(.timers(.fire(term: Term(0), []))),
         .coordinate(.timers(.elapsed(term: Term(3), [.init(number: 9, milliseconds: 0)]))),
-        .coordinate(.timers(.turnBack(term: Term(3), to: WallTime(milliseconds: -5)))),
+        .coordinate(.timers(.rewind(term: Term(3), to: WallTime(milliseconds: -5)))),
         .coordinate(.agree(.newest)),
         .coordinate(.abandon(RequestID(high: 1 << 60, low: 3))),
     ]

@@ -8,20 +8,20 @@ import Testing
         var keyspace = Keyspace()
         keyspace.put("k", "1")
         let outcome = keyspace.lease(
-            GrantLease(LeaseTerms(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m")), time: 7_000)
+            GrantLease(LeaseSettings(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m")), time: 7_000)
         guard case .coordinated(.lease(.granted(let lease))) = outcome else {
             Issue.record("\(outcome)")
             return
         }
         #expect(lease.id == "l-1" && lease.timer == 2 && lease.isPrivate == false)
         #expect(lease.grantedRevision == Revision(2) && lease.grantedAt == WallTime(milliseconds: 7_000))
-        #expect(lease.terms == LeaseTerms(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m"))
+        #expect(lease.settings == LeaseSettings(timeToLive: 5_000, lockDelay: 3, name: "n", meta: "m"))
         #expect(keyspace.lease("l-1") == lease)
         #expect(keyspace.revision == Revision(2), "a lease is no key: the revision stays")
         #expect(keyspace.grant("web 1").id == "web 1")
         #expect(
-            keyspace.lease(GrantLease(LeaseTerms(id: "web 1", timeToLive: 1)))
-                == .refused(.coordination(.leaseExists("web 1"))))
+            keyspace.lease(GrantLease(LeaseSettings(id: "web 1", timeToLive: 1)))
+                == .rejected(.coordination(.leaseExists("web 1"))))
         keyspace.checkLeases()
     }
 
@@ -31,7 +31,7 @@ import Testing
         keyspace.grant("l-3")
         guard
             case .coordinated(.lease(.granted(let lease))) = keyspace.lease(
-                GrantLease(LeaseTerms(timeToLive: 1)))
+                GrantLease(LeaseSettings(timeToLive: 1)))
         else {
             Issue.record("no lease")
             return
@@ -42,12 +42,12 @@ import Testing
 
     @Test func `what is not there can't be renewed, revoked or put under`() {
         var keyspace = Keyspace()
-        let refusal = Outcome.refused(.coordination(.leaseNotFound("a")))
-        #expect(keyspace.lease(RenewLease(id: "a", timeToLive: 1)) == refusal)
-        #expect(keyspace.lease(RevokeLease(id: "a")) == refusal)
-        #expect(keyspace.put("k", "v", under: .existing("a")) == refusal)
+        let rejection = Outcome.rejected(.coordination(.leaseNotFound("a")))
+        #expect(keyspace.lease(RenewLease(id: "a", timeToLive: 1)) == rejection)
+        #expect(keyspace.lease(RevokeLease(id: "a")) == rejection)
+        #expect(keyspace.put("k", "v", under: .existing("a")) == rejection)
         #expect(keyspace.count == 0 && keyspace.revision == Revision(1))
-        #expect(keyspace.takeNews().isEmpty)
+        #expect(keyspace.takeNotifications().isEmpty)
     }
 
     @Test
@@ -149,13 +149,13 @@ import Testing
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.put("k", "1", under: .existing("a"))
-        guard case .put(let outcome) = keyspace.put("k", "2", under: .kept) else {
+        guard case .put(let outcome) = keyspace.put("k", "2", under: .current) else {
             Issue.record("not written")
             return
         }
         #expect(outcome.lease == "a" && outcome.version == 2)
         #expect(keyspace.keys(under: "a") == ["k"])
-        guard case .put(let free) = keyspace.put("j", "2", under: .kept) else {
+        guard case .put(let free) = keyspace.put("j", "2", under: .current) else {
             Issue.record("not written")
             return
         }
@@ -170,7 +170,7 @@ import Testing
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.put("k", "1", under: .existing("a"))
-        keyspace.put("own", "1", under: .own(milliseconds: 1_000))
+        keyspace.put("own", "1", under: .dedicated(milliseconds: 1_000))
         let operation: (String) -> Store.Operation = { name in
             let key = Array(name.utf8)
             switch how {
@@ -199,8 +199,8 @@ import Testing
         let outcome = keyspace.apply(
             .leasedPut(
                 key: Array("k".utf8), value: [], guard: .absent, returnPrevious: false,
-                lease: .own(milliseconds: 1_000)))
-        #expect(outcome == .refused(.preconditionFailed(current: Revision(2))))
+                lease: .dedicated(milliseconds: 1_000)))
+        #expect(outcome == .rejected(.preconditionFailed(current: Revision(2))))
         #expect(keyspace.coordination.count == 0 && keyspace.coordination.lastNumber == number)
     }
 
@@ -230,10 +230,10 @@ import Testing
     /// Returns a store with a key that has a private lease.
     private func sample() -> (keyspace: Keyspace, id: String, timer: UInt64) {
         var keyspace = Keyspace()
-        guard case .put(let outcome) = keyspace.put("k", "1", under: .own(milliseconds: 2_000)),
+        guard case .put(let outcome) = keyspace.put("k", "1", under: .dedicated(milliseconds: 2_000)),
             let id = outcome.lease, let lease = keyspace.lease(id)
         else { preconditionFailure("not written") }
-        #expect(lease.isPrivate && lease.terms.timeToLive == 2_000)
+        #expect(lease.isPrivate && lease.settings.timeToLive == 2_000)
         return (keyspace, id, lease.timer)
     }
 
@@ -246,7 +246,7 @@ import Testing
 
     @Test func `writing again starts the time again, under another lease`() {
         var (keyspace, id, timer) = sample()
-        guard case .put(let again) = keyspace.put("k", "2", under: .own(milliseconds: 2_000)) else {
+        guard case .put(let again) = keyspace.put("k", "2", under: .dedicated(milliseconds: 2_000)) else {
             Issue.record("not written")
             return
         }
@@ -258,18 +258,18 @@ import Testing
 
     @Test func `a plain write ends it and tells so`() {
         var (keyspace, id, timer) = sample()
-        _ = keyspace.takeNews()
+        _ = keyspace.takeNotifications()
         keyspace.put("k", "2")
         #expect(
-            keyspace.takeNews() == [
-                .disarmed(timer), .changed(RowKey(.lease, id)), .stepped(.lease(id, .unused)),
+            keyspace.takeNotifications() == [
+                .disarmed(timer), .changed(RowKey(.lease, id)), .transitioned(.lease(id, .unused)),
             ])
         #expect(keyspace.coordination.count == 0)
     }
 
     @Test func `it can be kept, renewed and revoked like others`() {
         var (keyspace, id, timer) = sample()
-        keyspace.put("k", "2", under: .kept)
+        keyspace.put("k", "2", under: .current)
         #expect(keyspace.lease(ofKey: "k") == id && keyspace.lease(id)?.timer == timer)
         keyspace.lease(RenewLease(id: id, timeToLive: 9_000))
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
@@ -296,9 +296,9 @@ import Testing
         keyspace.put("k", "1", under: .existing("a"))
         let bytes = keyspace.coordination.byteCount
         keyspace.coordination.byteCount = Limits.coordinationBytes
-        let full = Outcome.refused(.coordination(.full))
-        #expect(keyspace.lease(GrantLease(LeaseTerms(timeToLive: 1))) == full)
-        #expect(keyspace.put("j", "1", under: .own(milliseconds: 1)) == full)
+        let full = Outcome.rejected(.coordination(.full))
+        #expect(keyspace.lease(GrantLease(LeaseSettings(timeToLive: 1))) == full)
+        #expect(keyspace.put("j", "1", under: .dedicated(milliseconds: 1)) == full)
         #expect(keyspace.put("j", "1", under: .existing("a")) == full)
         #expect(keyspace.count == 1 && keyspace.revision == Revision(2))
         keyspace.lease(RenewLease(id: "a", timeToLive: nil))
@@ -315,8 +315,8 @@ import Testing
         let id = String(repeating: "l", count: Limits.leaseIDBytes)
         keyspace.grant(id)
         let longest = String(repeating: "k", count: Limits.leasedKeyBytes)
-        for choice in [LeaseChoice.existing(id), .own(milliseconds: 5), .kept] {
-            #expect(keyspace.put(longest + "k", "1", under: choice) == .refused(.malformedCommand))
+        for choice in [LeaseChoice.existing(id), .dedicated(milliseconds: 5), .current] {
+            #expect(keyspace.put(longest + "k", "1", under: choice) == .rejected(.malformedCommand))
             guard case .put = keyspace.put(longest, "1", under: choice) else {
                 Issue.record("not written under \(choice)")
                 continue
@@ -331,10 +331,10 @@ import Testing
         var keyspace = Keyspace()
         let timer = keyspace.grant("a", ttl: 7_000, end: .release).timer
         keyspace.put("k", "1", under: .existing("a"))
-        keyspace.put("own", "1", under: .own(milliseconds: 2_000))
+        keyspace.put("own", "1", under: .dedicated(milliseconds: 2_000))
         keyspace.put("gone", "1", under: .existing("a"))
         keyspace.delete("gone")
-        let left = TimerCommand.TimeLeft(number: timer, milliseconds: 1_234)
+        let left = TimerCommand.RemainingTime(number: timer, milliseconds: 1_234)
         keyspace.apply(.coordinate(.timers(.elapsed(term: Term(1), [left]))))
         var restored = try keyspace.restored()
         #expect(restored.digest == keyspace.digest)
@@ -345,7 +345,7 @@ import Testing
         restored.coordination.forEachTimer { _, _, left in remaining.append(left) }
         #expect(remaining == [1_234, 2_000])
         restored.checkLeases()
-        #expect(restored.takeNews().isEmpty)
+        #expect(restored.takeNotifications().isEmpty)
         keyspace.fire([timer])
         restored.fire([timer])
         #expect(restored.digest == keyspace.digest && restored.text() == "k=1 own=1")
@@ -360,7 +360,7 @@ import Testing
         var keyspace = Keyspace()
         let meta = String(repeating: "m", count: 4_000)
         for number in 0..<300 {
-            keyspace.lease(GrantLease(LeaseTerms(id: "lease\(number)", timeToLive: 1_000, meta: meta)))
+            keyspace.lease(GrantLease(LeaseSettings(id: "lease\(number)", timeToLive: 1_000, meta: meta)))
             keyspace.put("key\(number)", "v", under: .existing("lease\(number)"))
         }
         var writer = CheckpointWriter(keyspace, cluster: ClusterID(1))
@@ -383,7 +383,7 @@ import Testing
         other.coordination.lastNumber += 1
         digests.insert(other.digest)
         other = plain
-        other.coordination.note([.init(number: plain.lease("a")?.timer ?? 0, milliseconds: 3)])
+        other.coordination.recordRemaining([.init(number: plain.lease("a")?.timer ?? 0, milliseconds: 3)])
         digests.insert(other.digest)
         other = plain
         other.coordination.remove(RowKey(.leasedKey, "a", Array("k".utf8)))

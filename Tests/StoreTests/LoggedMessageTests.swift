@@ -9,19 +9,19 @@ extension TimedStore {
         _ text: String, to names: [String], nodes: [String] = [], for timeToLive: Int64 = 60_000,
         id: RequestID? = nil
     ) -> [LoggedDelivery]? {
-        let letter = LoggedLetter(
+        let message = OutgoingMessage(
             to: names.map { .init(inbox: $0, isNode: nodes.contains($0)) }, sender: "s", channel: "c",
             body: Array(text.utf8), timeToLive: timeToLive)
         guard
             case .coordinated(.participant(.sent(let deliveries))) = apply(
-                .act(SendLoggedMessage(letter)), id: id)
+                .act(SendLoggedMessage(message)), id: id)
         else { return nil }
         return deliveries
     }
 
     fileprivate mutating func take(_ numbers: [UInt64], from inbox: String) -> Int? {
         guard
-            case .coordinated(.participant(.taken(let count))) = apply(
+            case .coordinated(.participant(.consumed(let count))) = apply(
                 .act(AcknowledgeInbox(inbox: inbox, numbers)))
         else { return nil }
         return count
@@ -61,7 +61,7 @@ extension TimedStore {
         let message = store.keyspace.loggedMessages(in: "a", limit: 1) { _ in true }.first
         #expect(message?.id == id && message?.sender == "s" && message?.channel == "c")
         let number = try #require(store.numbers("a").first)
-        #expect(first?.first == .kept(number))
+        #expect(first?.first == .stored(number))
         #expect(store.keyspace.hasLoggedMessage(number, in: "a"))
         store.ended = []
         let taken = store.take([number], from: "a")
@@ -77,17 +77,17 @@ extension TimedStore {
 
     @Test func `they keep what the sender's node says to that of the recipient`() throws {
         var store = TimedStore()
-        var letter = LoggedLetter(
+        var message = OutgoingMessage(
             to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "c", body: [1], timeToLive: 9)
-        letter.context = [7, 8]
-        for _ in 0..<3 { store.apply(.act(SendLoggedMessage(letter))) }
+        message.context = [7, 8]
+        for _ in 0..<3 { store.apply(.act(SendLoggedMessage(message))) }
         let messages = store.keyspace.loggedMessages(in: "n1", limit: 9) { _ in true }
         #expect(messages.map(\.context) == [[7, 8], [7, 8], [7, 8]])
         let later = store.keyspace.loggedMessages(in: "n1", after: messages[1].number, limit: 9) { _ in true }
         #expect(later == [messages[2]])
-        letter.context = [UInt8](repeating: 0, count: Limits.messageContextBytes + 1)
-        let refused = store.apply(.act(SendLoggedMessage(letter)))
-        #expect(refused == .refused(.malformedCommand) && store.keyspace.loggedCount(in: "n1") == 3)
+        message.context = [UInt8](repeating: 0, count: Limits.messageContextBytes + 1)
+        let refused = store.apply(.act(SendLoggedMessage(message)))
+        #expect(refused == .rejected(.malformedCommand) && store.keyspace.loggedCount(in: "n1") == 3)
     }
 
     @Test func `recipients must be known, each by itself`() {
@@ -97,10 +97,10 @@ extension TimedStore {
         #expect(mixed?.first == .unknown && mixed?.count == 3)
         #expect(store.texts("a") == ["x"] && store.texts("n2") == ["x"] && store.texts("nobody") == [])
         let before = store.keyspace.coordination.count
-        let letter = LoggedLetter(
+        let message = OutgoingMessage(
             to: [.init(inbox: "nobody", isNode: false)], sender: "s", channel: "c", body: [], timeToLive: 1)
-        let refused = store.apply(.act(SendLoggedMessage(letter)))
-        #expect(refused == .refused(.coordination(.participant(.notFound("nobody")))))
+        let refused = store.apply(.act(SendLoggedMessage(message)))
+        #expect(refused == .rejected(.coordination(.participant(.notFound("nobody")))))
         #expect(store.keyspace.coordination.count == before)
     }
 
@@ -109,14 +109,14 @@ extension TimedStore {
         store.enter("a", for: 1_000)
         _ = store.send("long", to: ["a"], for: 10_000)
         _ = store.send("short", to: ["a"], for: 3_000)
-        store.pass(2_000)
+        store.advance(2_000)
         #expect(store.keyspace.participant("a") == nil && store.texts("a") == ["long", "short"])
         store.enter("a")
         store.ended = []
-        store.pass(1_100)
+        store.advance(1_100)
         #expect(store.texts("a") == ["long"])
         #expect(store.ended.map(\.wasTaken) == [false])
-        store.pass(7_000)
+        store.advance(7_000)
         #expect(store.texts("a") == [] && store.inboxRows == 0)
         #expect(store.keyspace.coordination.timerCount == 1, "that of the participant's lease")
     }
@@ -130,11 +130,11 @@ extension TimedStore {
         store.clockOffset = 3_600_000
         _ = store.send("later", to: ["a"], for: 2_000)
         store.clockOffset = 0
-        store.pass(1_500)
+        store.advance(1_500)
         #expect(store.texts("a") == ["long", "later"])
-        store.pass(1_000)
+        store.advance(1_000)
         #expect(store.texts("a") == ["long"])
-        store.pass(8_000)
+        store.advance(8_000)
         #expect(store.texts("a") == [])
     }
 
@@ -144,13 +144,13 @@ extension TimedStore {
         store.enter("b")
         let big = String(repeating: "x", count: 1 << 20)
         for _ in 0..<15 { _ = store.send(big, to: ["a"]) }
-        let full = LoggedLetter(
+        let full = OutgoingMessage(
             to: [.init(inbox: "a", isNode: false)], sender: "s", channel: "c", body: Array(big.utf8),
             timeToLive: 1)
         let refused = store.apply(.act(SendLoggedMessage(full)))
-        #expect(refused == .refused(.coordination(.participant(.inboxFull("a")))))
+        #expect(refused == .rejected(.coordination(.participant(.inboxFull("a")))))
         let both = store.send(big, to: ["a", "b"])
-        #expect(both?.first == .refused && store.texts("b").count == 1)
+        #expect(both?.first == .inboxFull && store.texts("b").count == 1)
         let first = store.numbers("a").prefix(1)
         _ = store.take(Array(first), from: "a")
         let again = store.send(big, to: ["a"])
@@ -192,9 +192,9 @@ extension TimedStore {
                 guard !places.isEmpty else { continue }
                 let count = store.take(places.map { numbers[$0] }, from: name)
                 #expect(count == places.count)
-                for place in places.reversed() { model[name]?.remove(at: place) }
+                for index in places.reversed() { model[name]?.remove(at: index) }
             case 8:
-                store.pass(Int64(random.below(2_000)))
+                store.advance(Int64(random.below(2_000)))
                 for name in names { model[name]?.removeAll { $0.until <= store.now } }
             default:
                 let isSame = try store.restore()
@@ -205,21 +205,21 @@ extension TimedStore {
                 #expect(store.keyspace.loggedCount(in: name) == model[name]?.count ?? 0)
             }
         }
-        store.pass(6_000)
+        store.advance(6_000)
         #expect(store.inboxRows == 0, "nothing is left behind")
     }
 
     @Test func `what is not well formed is refused`() throws {
-        func letter(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> any ParticipantAction {
+        func message(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> any ParticipantAction {
             SendLoggedMessage(
-                LoggedLetter(
+                OutgoingMessage(
                     to: names.map { .init(inbox: $0, isNode: false) }, sender: sender, channel: "c", body: [],
                     timeToLive: time))
         }
         for command: any ParticipantAction in [
-            letter([]), letter([""]), letter([String](repeating: "a", count: 129)), letter(["a"], 0),
-            letter(["a"], Limits.messageMilliseconds + 1),
-            letter(["a"], sender: String(repeating: "x", count: 257)), AcknowledgeInbox(inbox: "", [1]),
+            message([]), message([""]), message([String](repeating: "a", count: 129)), message(["a"], 0),
+            message(["a"], Limits.messageMilliseconds + 1),
+            message(["a"], sender: String(repeating: "x", count: 257)), AcknowledgeInbox(inbox: "", [1]),
             AcknowledgeInbox(inbox: "a", []),
         ] {
             var writer = ByteWriter()

@@ -5,7 +5,7 @@ import Testing
 
 /// Tests the removal of many leased keys at once.
 @Suite struct ManyLeasedKeysTests {
-    private static let count = Limits.detachedAtOnce + 100
+    private static let count = Limits.maxEagerDetachCount + 100
 
     /// Returns a store in which every second key below `t/` has the lease `a`, and the others have private
     /// leases.
@@ -15,7 +15,8 @@ import Testing
         keyspace.grant("a")
         keyspace.put("stays", "1", under: .existing("a"))
         for number in 0..<Self.count {
-            keyspace.put("t/\(number)", "1", under: number % 2 == 0 ? .existing("a") : .own(milliseconds: 9))
+            keyspace.put(
+                "t/\(number)", "1", under: number % 2 == 0 ? .existing("a") : .dedicated(milliseconds: 9))
         }
         return keyspace
     }
@@ -64,7 +65,7 @@ import Testing
     @Test(arguments: [0, 2, 100])
     func `released keys keep their types, and many come into history later`(deletionsAtOnce: Int) throws {
         var limits = Limits()
-        limits.deletionsAtOnce = deletionsAtOnce
+        limits.deletionBatchSize = deletionsAtOnce
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
         keyspace.grant("r", end: .release)
         for key in "abc".utf8 {
@@ -75,24 +76,24 @@ import Testing
         keyspace.lease(RevokeLease(id: "r"))
         let row = try #require(try keyspace.row(Array("a".utf8), at: nil).get())
         #expect(row.type == "text/html" && row.lease == nil && row.version == 2)
-        #expect(keyspace.backlog.wasteCount == (deletionsAtOnce == 100 ? 0 : 3))
+        #expect(keyspace.backlog.garbageCount == (deletionsAtOnce == 100 ? 0 : 3))
         keyspace.put("b", "2")
         keyspace.delete("c")
         keyspace.completeHistory()
         #expect(keyspace.changeText(from: 5) == "5:a=a 5:b=b 5:c=c 6:b=2 7:-c")
         keyspace.beginNewHistory()
-        #expect(keyspace.historyBytes == 0 && keyspace.backlog.wasteCount == 0)
+        #expect(keyspace.historyBytes == 0 && keyspace.backlog.garbageCount == 0)
     }
 
     @Test(arguments: [0, 2, 3, 100])
     func `leases end alike in parts of any size`(deletionsAtOnce: Int) {
         var limits = Limits()
-        limits.deletionsAtOnce = deletionsAtOnce
+        limits.deletionBatchSize = deletionsAtOnce
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
         let timers = [keyspace.grant("b"), keyspace.grant("r", end: .release), keyspace.grant("a")]
             .map(\.timer)
         for (key, lease) in "aab-arbb".enumerated() {
-            keyspace.put("\(key)", "v", under: lease == "-" ? .kept : .existing("\(lease)"))
+            keyspace.put("\(key)", "v", under: lease == "-" ? .current : .existing("\(lease)"))
         }
         keyspace.fire(timers)
         #expect(keyspace.isHistoryComplete == (deletionsAtOnce == 100))

@@ -79,7 +79,7 @@ extension TestRandom {
         var random = TestRandom(seed: seed)
         var limits = Self.limits
         // Make the history backlog common.
-        limits.deletionsAtOnce = Int(seed % 3)
+        limits.deletionBatchSize = Int(seed % 3)
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
         var model = NaiveStore()
         var frozen: [(keyspace: Keyspace, model: NaiveStore)] = []
@@ -116,14 +116,14 @@ extension TestRandom {
             #expect(put.previous?.value == (returnPrevious ? old?.value : nil))
             model.put(key, value, at: next)
             #expect(put.version == (old?.version ?? 0) + 1)
-        case (.put(let key, _, _, _), .refused(.preconditionFailed(let current))):
+        case (.put(let key, _, _, _), .rejected(.preconditionFailed(let current))):
             #expect(model.get(key, at: model.revision)?.revision == current?.rawValue)
         case (.delete(let key, _, _, let mustExist), _):
             let exists = model.get(key, at: model.revision) != nil
             if exists { model.delete(key, at: next) }
             let expected: Outcome =
                 !exists && mustExist
-                ? .refused(.keyNotFound)
+                ? .rejected(.keyNotFound)
                 : .deleted(count: exists ? 1 : 0, revision: Revision(model.revision), previous: nil)
             #expect(outcome == expected)
         case (.deleteRange(let range), .deleted(let count, _, _)):
@@ -134,7 +134,7 @@ extension TestRandom {
             let old = model.get(key, at: model.revision).map { Int64(string($0.value)) } ?? 0
             #expect(old.map { $0 + by } == value)
             model.put(key, Array(String(value).utf8), at: next)
-        case (.increment(let key, _), .refused(.notAnInteger)):
+        case (.increment(let key, _), .rejected(.notAnInteger)):
             #expect(model.get(key, at: model.revision).map { Int64(string($0.value)) == nil } == true)
         case (.batch(let puts, let createOnly), .batch(let results, _)):
             let before = model
@@ -231,7 +231,7 @@ extension TestRandom {
         var random = TestRandom(seed: 18)
         var limits = Self.limits
         var prompt = Keyspace(limits: limits)
-        limits.deletionsAtOnce = 0
+        limits.deletionBatchSize = 0
         var late = Keyspace(limits: limits)
         var timesBehind = 0
         for step in 0..<1_500 {

@@ -27,7 +27,7 @@ func run(_ table: String, limits: Limits = Limits(), sourceLocation: SourceLocat
 
 private func answer(_ words: [String], _ keyspace: inout Keyspace) -> String {
     let key = words.count > 1 ? Array(words[1].utf8) : []
-    var condition: Guard?
+    var condition: Precondition?
     for word in words.dropFirst(2) {
         if word == "absent" { condition = .absent }
         if word == "exists" { condition = .exists }
@@ -113,8 +113,8 @@ private func describe(_ outcome: Outcome) -> String {
     case .transaction(let outcome, let revision): return "\(outcome.succeeded) r\(revision)"
     case .coordinated(let outcome): return "\(outcome)"
     case .replayed(let outcome, _): return "again " + describe(outcome)
-    case .refused(let refusal):
-        switch refusal {
+    case .rejected(let rejection):
+        switch rejection {
         case .preconditionFailed(let current): return "no, at " + (current.map { "\($0)" } ?? "none")
         case .keyNotFound: return "not found"
         case .notAnInteger: return "not an integer"

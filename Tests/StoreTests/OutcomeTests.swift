@@ -15,7 +15,8 @@ import Testing
         keyspace.apply(
             Command(
                 requestID: id(number), time: WallTime(milliseconds: 1000), operation: operation,
-                principal: principal, once: key.map { OnceKey(key: $0, fingerprint: fingerprint) }),
+                principal: principal,
+                idempotencyKey: key.map { IdempotencyKey(key: $0, fingerprint: fingerprint) }),
             index: keyspace.appliedIndex.next, term: Term(1))
     }
 
@@ -46,7 +47,7 @@ import Testing
         var keyspace = Keyspace()
         _ = Self.apply(Self.increment(), to: &keyspace, request: 1, key: "k")
         let other = Self.apply(Self.increment(), to: &keyspace, request: 2, key: "k", fingerprint: 2)
-        #expect(other == .refused(.keyReused))
+        #expect(other == .rejected(.keyReused))
         let foreign = Self.apply(Self.increment(), to: &keyspace, request: 3, key: "k", principal: "p")
         #expect(foreign == .incremented(value: 2, revision: Revision(3), version: 2))
         #expect(keyspace.state(of: .key("k", principal: "q")) == .unknown)
@@ -56,11 +57,11 @@ import Testing
         var keyspace = Keyspace()
         let delete = Operation.delete(
             key: Array("a".utf8), guard: nil, returnPrevious: false, mustExist: true)
-        #expect(Self.apply(delete, to: &keyspace, request: 1, key: "k") == .refused(.keyNotFound))
+        #expect(Self.apply(delete, to: &keyspace, request: 1, key: "k") == .rejected(.keyNotFound))
         _ = Self.apply(Self.put, to: &keyspace, request: 2)
         #expect(
             Self.apply(delete, to: &keyspace, request: 3, key: "k")
-                == .replayed(.refused(.keyNotFound), original: Self.id(1)))
+                == .replayed(.rejected(.keyNotFound), original: Self.id(1)))
         #expect(keyspace.text() == "a=1")
     }
 
@@ -69,14 +70,15 @@ import Testing
             key: [0, 255], value: [1, 2], createRevision: Revision(3), modRevision: Revision(4), version: 2,
             lease: "l-1")
         let lease = Lease(
-            id: "web", terms: LeaseTerms(id: "web", timeToLive: 5000, end: .release, name: "n", meta: "m"),
+            id: "web",
+            settings: LeaseSettings(id: "web", timeToLive: 5000, end: .release, name: "n", meta: "m"),
             timer: 7, grantedRevision: Revision(9), grantedAt: WallTime(milliseconds: 8), isPrivate: true)
         let failed = [
             FailedCondition(index: 2, found: 3, revision: nil),
             FailedCondition(index: 0, found: nil, revision: 4, lease: "l-é"),
         ]
         let record = RequestRecord(
-            id: Self.id(7), index: LogIndex(8), term: Term(9), revision: Revision(10), verdict: .future)
+            id: Self.id(7), index: LogIndex(8), term: Term(9), revision: Revision(10), status: .future)
         let outcomes: [Outcome] = [
             .put(
                 PutOutcome(
@@ -100,21 +102,22 @@ import Testing
             .coordinated(.announced(LogIndex(1 << 40))),
             .coordinated(.request(.known(record))), .coordinated(.request(.never)),
             .coordinated(.request(.expired)), .coordinated(.request(.unknown)),
-            .refused(.preconditionFailed(current: nil)),
-            .refused(.preconditionFailed(current: Revision(4))), .refused(.keyNotFound),
-            .refused(.notAnInteger), .refused(.overflow),
-            .refused(.compacted(compact: Revision(1), current: Revision(2))),
-            .refused(.futureRevision(current: Revision(2))),
-            .refused(.transaction(.conditionsFailed(failed))),
-            .refused(.transaction(.overlap(key: [1]))),
-            .refused(.transaction(.step(at: [1, 2], .overflow))),
-            .refused(.transaction(.step(at: [], .notAnInteger))),
-            .refused(.transaction(.step(at: [0], .leaseNotFound("x")))), .refused(.transaction(.tooMuchRead)),
-            .refused(.coordination(.leaseNotFound("x"))), .refused(.coordination(.leaseExists("x"))),
-            .refused(.coordination(.full)), .refused(.malformedCommand), .refused(.cancelled),
-            .refused(.keyReused),
-            .refused(.fenceStale(Fence(SeatName(.election, "e"), token: 4), current: nil)),
-            .refused(.fenceStale(Fence(SeatName(.lock, "é"), token: 1), current: .max)),
+            .rejected(.preconditionFailed(current: nil)),
+            .rejected(.preconditionFailed(current: Revision(4))), .rejected(.keyNotFound),
+            .rejected(.notAnInteger), .rejected(.overflow),
+            .rejected(.compacted(compact: Revision(1), current: Revision(2))),
+            .rejected(.futureRevision(current: Revision(2))),
+            .rejected(.transaction(.conditionsFailed(failed))),
+            .rejected(.transaction(.overlap(key: [1]))),
+            .rejected(.transaction(.step(at: [1, 2], .overflow))),
+            .rejected(.transaction(.step(at: [], .notAnInteger))),
+            .rejected(.transaction(.step(at: [0], .leaseNotFound("x")))),
+            .rejected(.transaction(.readLimitExceeded)),
+            .rejected(.coordination(.leaseNotFound("x"))), .rejected(.coordination(.leaseExists("x"))),
+            .rejected(.coordination(.full)), .rejected(.malformedCommand), .rejected(.cancelled),
+            .rejected(.keyReused),
+            .rejected(.fenceStale(Fence(LockID(.election, "e"), token: 4), current: nil)),
+            .rejected(.fenceStale(Fence(LockID(.lock, "é"), token: 1), current: .max)),
         ]
         for outcome in outcomes {
             var writer = ByteWriter()
@@ -132,12 +135,12 @@ import Testing
     // MARK: Waiting requests
 
     static func acquire(_ owner: String, wait: Int64 = 60_000) -> Operation {
-        .act(AcquireLock(SeatRequest(SeatName(.lock, "x"), owner: owner, wait: wait)))
+        .act(AcquireLock(LockRequest(LockID(.lock, "x"), owner: owner, wait: wait)))
     }
 
     private static func release(_ outcome: Outcome?) throws -> Operation {
-        guard case .coordinated(.seat(.granted(let grant))) = outcome else { throw Missing() }
-        return .act(ReleaseLock(SeatName(.lock, "x"), token: grant.token))
+        guard case .coordinated(.lock(.granted(let grant))) = outcome else { throw Missing() }
+        return .act(ReleaseLock(LockID(.lock, "x"), token: grant.token))
     }
 
     private struct Missing: Error {}
@@ -151,10 +154,10 @@ import Testing
         let repeated = Self.apply(Self.acquire("b"), to: &keyspace, request: 3, key: "k")
         #expect(repeated == .replayed(waiting, original: Self.id(2)))
         #expect(keyspace.coordination.outcomes.waiting == 1)
-        _ = keyspace.takeNews()
+        _ = keyspace.takeNotifications()
         _ = Self.apply(try Self.release(first), to: &keyspace, request: 4)
         var settled: [Outcome] = []
-        for case .settled(Self.id(2), let outcome) in keyspace.takeNews() {
+        for case .settled(Self.id(2), let outcome) in keyspace.takeNotifications() {
             settled.append(.coordinated(outcome))
         }
         let end = try #require(settled.first)
@@ -165,19 +168,19 @@ import Testing
         #expect(again == .replayed(end, original: Self.id(2)))
         // The request was applied only once, so the lock has no holder after one release.
         _ = Self.apply(try Self.release(end), to: &keyspace, request: 6)
-        #expect(keyspace.holders(of: SeatName(.lock, "x"), limit: 9).isEmpty)
+        #expect(keyspace.holders(of: LockID(.lock, "x"), limit: 9).isEmpty)
     }
 
     @Test func `a wait that runs out is remembered as that`() throws {
         var keyspace = Keyspace()
         _ = Self.apply(Self.acquire("a"), to: &keyspace, request: 1)
-        _ = keyspace.takeNews()
+        _ = keyspace.takeNotifications()
         _ = Self.apply(Self.acquire("b", wait: 1_234), to: &keyspace, request: 2, key: "k")
         var timers: [UInt64] = []
-        for case .armed(let number, 1_234) in keyspace.takeNews() { timers.append(number) }
+        for case .armed(let number, 1_234) in keyspace.takeNotifications() { timers.append(number) }
         _ = Self.apply(.coordinate(.timers(.fire(term: Term(1), timers))), to: &keyspace, request: 3)
         let again = Self.apply(Self.acquire("b", wait: 1_234), to: &keyspace, request: 4, key: "k")
-        guard case .replayed(.coordinated(.seat(.gaveUp)), Self.id(2)) = again else {
+        guard case .replayed(.coordinated(.lock(.waitFailed)), Self.id(2)) = again else {
             Issue.record("\(again)")
             return
         }
@@ -218,13 +221,14 @@ import Testing
     }
 
     @Test func `the commands of one request have keys of their own`() throws {
-        let key = OnceKey(key: String(repeating: "k", count: OnceKey.mostBytes), fingerprint: 7)
+        let key = IdempotencyKey(key: String(repeating: "k", count: IdempotencyKey.maxBytes), fingerprint: 7)
         #expect(key.part(0) == key && key.part(1) != key.part(2))
         for part in [key.part(1), key.part(.max)] {
             let command = Command(
-                requestID: Self.id(1), time: WallTime(milliseconds: 5), operation: Self.put, once: part)
+                requestID: Self.id(1), time: WallTime(milliseconds: 5), operation: Self.put,
+                idempotencyKey: part)
             #expect(try Command(decoding: command.encode()) == command)
-            #expect(!OnceKey.isValid(Array(part.key.utf8)))
+            #expect(!IdempotencyKey.isValid(Array(part.key.utf8)))
         }
     }
 
@@ -239,16 +243,16 @@ import Testing
             request: 3)
         for keyspace in [keyspace, try keyspace.restored()] {
             let states = (1...4).map { keyspace.state(of: .id(Self.id($0))) }
-            let expected: [(UInt64, UInt64, Verdict)] = [
+            let expected: [(UInt64, UInt64, OutcomeStatus)] = [
                 (1, 2, .created), (2, 3, .applied), (3, 3, .conditionFailed),
             ]
-            for (place, (index, revision, verdict)) in expected.enumerated() {
+            for (position, (index, revision, status)) in expected.enumerated() {
                 #expect(
-                    states[place]
+                    states[position]
                         == .known(
                             RequestRecord(
                                 id: Self.id(index), index: LogIndex(index), term: Term(1),
-                                revision: Revision(revision), verdict: verdict)))
+                                revision: Revision(revision), status: status)))
             }
             #expect(states[3] == .unknown)
         }
@@ -262,10 +266,10 @@ import Testing
             log.append(
                 RequestRecord(
                     id: Self.id(number), index: LogIndex(number), term: Term(1), revision: Revision(1),
-                    verdict: .applied))
+                    status: .applied))
         }
         #expect(log.count == RequestLog.limit)
-        #expect(log.find(Self.id(2_000)) == nil && log.forgottenUpTo.milliseconds == 2_000)
+        #expect(log.find(Self.id(2_000)) == nil && log.evictedUpTo.milliseconds == 2_000)
         #expect(log.find(Self.id(2_001))?.index == LogIndex(2_001))
         #expect(log.find(Self.id(count))?.index == LogIndex(count))
         var keyspace = Keyspace()
@@ -288,8 +292,8 @@ import Testing
         #expect(Self.apply(cancelKey, to: &keyspace, request: 2) == .coordinated(.request(.never)))
         keyspace = try keyspace.restored()
         #expect(keyspace.state(of: .id(Self.id(9))) == .never)
-        #expect(Self.apply(Self.put, to: &keyspace, request: 9) == .refused(.cancelled))
-        #expect(Self.apply(Self.put, to: &keyspace, request: 10, key: "k") == .refused(.cancelled))
+        #expect(Self.apply(Self.put, to: &keyspace, request: 9) == .rejected(.cancelled))
+        #expect(Self.apply(Self.put, to: &keyspace, request: 10, key: "k") == .rejected(.cancelled))
         #expect(keyspace.text() == "" && keyspace.state(of: .id(Self.id(9))) == .never)
         #expect(Self.apply(cancel, to: &keyspace, request: 11) == .coordinated(.request(.never)))
     }
@@ -305,7 +309,7 @@ import Testing
             Issue.record("\(known)")
             return
         }
-        #expect(record.index == LogIndex(1) && record.verdict == .created)
+        #expect(record.index == LogIndex(1) && record.status == .created)
     }
 
     // MARK: Retention
@@ -313,8 +317,8 @@ import Testing
     /// Finds the hourly timer from the notifications, as a leader would.
     private static func hourTimer(_ keyspace: inout Keyspace) -> UInt64? {
         var armed: UInt64?
-        for news in keyspace.takeNews() {
-            if case .armed(let number, 3_600_000) = news { armed = number }
+        for event in keyspace.takeNotifications() {
+            if case .armed(let number, 3_600_000) = event { armed = number }
         }
         return armed
     }
@@ -351,7 +355,7 @@ import Testing
     @Test func `a command with a key has a binary form, and a damaged one is refused`() throws {
         let command = Command(
             requestID: Self.id(1), time: WallTime(milliseconds: 5), operation: Self.put, principal: "p",
-            once: OnceKey(key: "k-1", fingerprint: .max))
+            idempotencyKey: IdempotencyKey(key: "k-1", fingerprint: .max))
         let bytes = command.encode()
         #expect(try Command(decoding: bytes) == command)
         for count in 0..<bytes.count {
@@ -359,7 +363,7 @@ import Testing
         }
         let spaced = Command(
             requestID: Self.id(1), time: WallTime(milliseconds: 5), operation: Self.put,
-            once: OnceKey(key: "a b", fingerprint: 1))
+            idempotencyKey: IdempotencyKey(key: "a b", fingerprint: 1))
         #expect(throws: CommandError.malformed) { _ = try Command(decoding: spaced.encode()) }
     }
 }

@@ -3,11 +3,11 @@ import Testing
 
 @testable import Store
 
-private func grant(_ rights: Right..., to resource: String, deny: Bool = false) -> Grant {
-    Grant(Rights(rights), to: resource, isDenial: deny)!
+private func grant(_ rights: Permission..., to resource: String, deny: Bool = false) -> Grant {
+    Grant(PermissionSet(rights), to: resource, isDenial: deny)!
 }
 
-private let deploy = SeatName(.lock, "deploy")
+private let deploy = LockID(.lock, "deploy")
 
 private func put(_ key: String, under lease: LeaseChoice) -> Store.Operation {
     .leasedPut(key: Array(key.utf8), value: [1], guard: nil, returnPrevious: false, lease: lease)
@@ -15,7 +15,7 @@ private func put(_ key: String, under lease: LeaseChoice) -> Store.Operation {
 
 private func renew(_ id: String) -> Store.Operation { .act(RenewLease(id: id, timeToLive: nil)) }
 private func revoke(_ id: String) -> Store.Operation { .act(RevokeLease(id: id)) }
-private func acquire(_ request: SeatRequest) -> Store.Operation { .act(AcquireLock(request)) }
+private func acquire(_ request: LockRequest) -> Store.Operation { .act(AcquireLock(request)) }
 
 extension GuardedStore {
     fileprivate init(level: FormatLevel) {
@@ -26,7 +26,7 @@ extension GuardedStore {
     fileprivate mutating func agree(on level: FormatLevel) { _ = apply(.coordinate(.agree(level))) }
 
     fileprivate mutating func grantLease(_ id: String? = nil, by user: String) throws -> String {
-        let terms = LeaseTerms(id: id, timeToLive: 60_000, name: "secret")
+        let terms = LeaseSettings(id: id, timeToLive: 60_000, name: "secret")
         var granted: String?
         if case .coordinated(.lease(.granted(let lease))) = apply(
             .act(GrantLease(terms)), by: user)
@@ -37,13 +37,13 @@ extension GuardedStore {
     }
 
     fileprivate mutating func makeToken(
-        _ id: String, for user: String, by who: String, _ say: (inout NewToken) -> Void = { _ in }
+        _ id: String, for user: String, by principal: String, _ say: (inout NewToken) -> Void = { _ in }
     ) -> Outcome {
         let token = Self.token(id, say)
-        return apply(.act(MakeToken { ($0.user, $0.token) = (user, token) }), by: who)
+        return apply(.act(CreateToken { ($0.user, $0.token) = (user, token) }), by: principal)
     }
 
-    fileprivate func seen(by who: String) -> Keyspace { keyspace.seen(by: Principal(who)) }
+    fileprivate func seen(by principal: String) -> Keyspace { keyspace.restricted(to: Principal(principal)) }
 }
 
 @Suite struct `Lease owners` {
@@ -59,9 +59,9 @@ extension GuardedStore {
             ($0.barrier, $0.arrival.member, $0.arrival.parties, $0.arrival.lease) = ("b", "m", 1, id)
         }
         let uses: [Store.Operation] = [
-            renew(id), put("k", under: .existing(id)), acquire(SeatRequest(deploy, lease: id)), .act(arrive),
+            renew(id), put("k", under: .existing(id)), acquire(LockRequest(deploy, lease: id)), .act(arrive),
             .transaction(
-                Transaction(conditions: [.leaseExists(id, isWanted: true)], then: [], otherwise: [])),
+                Transaction(conditions: [.leaseExists(id, expected: true)], then: [], otherwise: [])),
             revoke(id),
         ]
         #expect(store.seen(by: "bob").readerDenial(ofLease: id) != nil)
@@ -79,20 +79,20 @@ extension GuardedStore {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.acquire, to: "locks:deploy")])
         let id = try store.grantLease(by: "ann")
-        for use in [acquire(SeatRequest(deploy, lease: id)), renew(id), revoke(id)] {
+        for use in [acquire(LockRequest(deploy, lease: id)), renew(id), revoke(id)] {
             #expect(store.apply(use, by: "ann").denial == nil, "\(use)")
         }
-        let named = Store.Operation.act(GrantLease(LeaseTerms(id: "x", timeToLive: 9_000)))
+        let named = Store.Operation.act(GrantLease(LeaseSettings(id: "x", timeToLive: 9_000)))
         #expect(store.apply(named, by: "ann").isDenied)
         store.add("ann", [grant(.acquire, to: "locks:deploy"), grant(.acquire, to: "leases", deny: true)])
-        #expect(store.apply(.act(GrantLease(LeaseTerms(timeToLive: 9_000))), by: "ann").isDenied)
+        #expect(store.apply(.act(GrantLease(LeaseSettings(timeToLive: 9_000))), by: "ann").isDenied)
     }
 
     @Test func `pass from a waiter to the lease of its lock`() throws {
         var store = GuardedStore(level: .owners)
         for user in ["ann", "bob"] { store.add(user, [grant(.acquire, to: "locks:deploy")]) }
-        _ = store.apply(acquire(SeatRequest(deploy)), by: "ann")
-        _ = store.apply(acquire(SeatRequest(deploy, wait: 9_000)), by: "bob")
+        _ = store.apply(acquire(LockRequest(deploy)), by: "ann")
+        _ = store.apply(acquire(LockRequest(deploy, wait: 9_000)), by: "bob")
         for (holder, other) in [("ann", "bob"), ("bob", "ann")] {
             let id = try #require(store.keyspace.leases(limit: 1).first).id
             #expect(store.apply(revoke(id), by: other).isDenied)
@@ -108,14 +108,14 @@ extension GuardedStore {
         store.add("bob", [grant(.acquire, to: "leases:team/*")])
         store.add("eve", [grant(.acquire, to: "leases")])
         let id = try store.grantLease("team/a", by: "ann")
-        _ = store.apply(acquire(SeatRequest(deploy, lease: id)), by: "ann")
+        _ = store.apply(acquire(LockRequest(deploy, lease: id)), by: "ann")
         #expect(store.apply(renew(id), by: "bob").denial == nil)
         #expect(store.apply(renew(id), by: "eve").isDenied)
         #expect(store.apply(revoke(id), by: "bob").denial == .denied(user: "bob", .write, .locks, name: []))
         let (seen, lease) = (store.seen(by: "bob"), try #require(store.keyspace.lease(id)))
         #expect(seen.readerDenial(ofLease: id) == nil && seen.fences(ofLease: id, limit: 9).isEmpty)
-        #expect(seen.redacted(lease).terms.name.isEmpty)
-        #expect(store.seen(by: "ann").redacted(lease).terms.name == "secret")
+        #expect(seen.redacted(lease).settings.name.isEmpty)
+        #expect(store.seen(by: "ann").redacted(lease).settings.name == "secret")
         #expect(store.apply(revoke(id), by: "root").denial == nil)
     }
 
@@ -123,7 +123,7 @@ extension GuardedStore {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.write, to: "kv:a")])
         store.add("bob", [grant(.write, to: "kv:b"), grant(.acquire, to: "leases:l-*")])
-        _ = store.apply(put("a", under: .own(milliseconds: 9_000)), by: "root")
+        _ = store.apply(put("a", under: .dedicated(milliseconds: 9_000)), by: "root")
         let id = try #require(store.keyspace.leases(limit: 1).first).id
         #expect(store.apply(renew(id), by: "bob").isDenied)
         #expect(store.apply(renew(id), by: "ann").denial == nil)
@@ -135,9 +135,9 @@ extension GuardedStore {
         store.add("bob", [grant(.acquire, to: "leases:l-*")])
         let (first, second) = (try store.grantLease(by: "ann"), try store.grantLease(by: "ann"))
         #expect(store.keyspace.coordination.count(RowKey(.leaseOwner)) == 0)
-        _ = store.apply(acquire(SeatRequest(deploy, lease: first)), by: "ann")
+        _ = store.apply(acquire(LockRequest(deploy, lease: first)), by: "ann")
         #expect(store.apply(revoke(first), by: "bob").denial == nil)
-        _ = store.apply(acquire(SeatRequest(deploy, lease: second)), by: "ann")
+        _ = store.apply(acquire(LockRequest(deploy, lease: second)), by: "ann")
         store.agree(on: .owners)
         #expect(store.apply(renew(second), by: "bob").denial == nil)
         #expect(store.apply(revoke(second), by: "bob").isDenied)
@@ -153,7 +153,7 @@ extension GuardedStore {
         _ = store.apply(.act(PutUser { ($0.user, $0.roles) = ("ann", ["ann", "limits"]) }), by: "root")
         _ = store.makeToken("t1", for: "ann", by: "ann") { $0.roles = ["ann"] }
         let write = Store.Operation.increment(key: Array("secret".utf8), by: 1)
-        #expect(!store.seen(by: "ann:t1").shows("secret".utf8))
+        #expect(!store.seen(by: "ann:t1").isReadable("secret".utf8))
         #expect(store.apply(write, by: "ann:t1").denial == nil)
         store.agree(on: .owners)
         #expect(store.apply(write, by: "ann:t1").isDenied)
@@ -170,8 +170,8 @@ extension GuardedStore {
         store.keyspace = try store.keyspace.restored()
         let end: Store.Operation =
             byPassword
-            ? .act(PutUser { ($0.user, $0.password) = ("ann", Sealed([2])) })
-            : .act(EndToken { $0.id = "login" })
+            ? .act(PutUser { ($0.user, $0.password) = ("ann", Redacted([2])) })
+            : .act(RevokeToken { $0.id = "login" })
         _ = store.apply(end, by: "ann")
         #expect(store.keyspace.access.tokens.keys.sorted() == ["other", "t0"])
         #expect(store.keyspace.coordination.count(RowKey(.tokenParent)) == 0)
@@ -186,17 +186,17 @@ extension GuardedStore {
         _ = store.makeToken("own", for: "root", by: "root:t1")
         _ = store.makeToken("issued", for: "ann", by: "root:t1")
         let tokens = store.keyspace.access.tokens
-        #expect(tokens["own"]?.end == tokens["t1"]?.end && tokens["own"]?.scope?.kind == .auth)
+        #expect(tokens["own"]?.expiresAt == tokens["t1"]?.expiresAt && tokens["own"]?.scope?.kind == .auth)
         #expect(
             store.makeToken("t2", for: "root", by: "root:t1") { $0.scope = grant(.read, to: "kv") }.isDenied)
-        _ = store.apply(.act(EndToken { $0.id = "t1" }), by: "root")
+        _ = store.apply(.act(RevokeToken { $0.id = "t1" }), by: "root")
         #expect(store.keyspace.access.tokens.keys.sorted() == ["issued", "t0"])
     }
 
     @Test func `outlive a token without an expiry, so that it can be replaced`() {
         var store = GuardedStore(level: .owners)
         _ = store.makeToken("t1", for: "root", by: "root:t0")
-        #expect(store.apply(.act(EndToken { $0.id = "t0" }), by: "root:t1").denial == nil)
+        #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root:t1").denial == nil)
         #expect(store.keyspace.access.tokens.keys.sorted() == ["t1"])
     }
 }
@@ -231,16 +231,17 @@ extension GuardedStore {
     @Test func `stay denied under an equivalent spelling`() {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.watch, to: "events"), grant(.read, to: "events:Keys", deny: true)])
-        let ann = store.keyspace.judge(Principal("ann"))
-        #expect(ann.refusal(of: [Need(.watch, .events, "\u{212a}eys")]) != nil)
-        #expect(ann.refusal(of: [Need(.watch, .events, "keys")]) == nil)
+        let ann = store.keyspace.authorizer(Principal("ann"))
+        #expect(ann.rejection(of: [RequiredPermission(.watch, .events, "\u{212a}eys")]) != nil)
+        #expect(ann.rejection(of: [RequiredPermission(.watch, .events, "keys")]) == nil)
     }
 
     @Test func `give no access to a request`() {
         var store = GuardedStore(level: .owners)
         for user in ["ann", "bob"] { store.add(user, []) }
-        let ann = KnownPrincipal(Principal("ann"), in: store.keyspace.access, at: WallTime(milliseconds: 0))
-        let request = RequestName.id(RequestID(high: 7, low: 7).sent(by: ann))
+        let ann = ResolvedPrincipal(
+            Principal("ann"), in: store.keyspace.access, at: WallTime(milliseconds: 0))
+        let request = RequestReference.id(RequestID(high: 7, low: 7).sent(by: ann))
         #expect(store.seen(by: "bob").readerDenial(ofRequest: request) != nil)
         #expect(store.seen(by: "ann").readerDenial(ofRequest: request) == nil)
         #expect(store.apply(.coordinate(.cancel(request)), by: "bob").isDenied)

@@ -25,15 +25,15 @@ extension TimedStore {
         let first = store.enter("a")
         let registered = try #require(first)
         #expect(registered.isNew && registered.participant.home == "n1")
-        #expect(registered.lease.terms.timeToLive == 1_000)
+        #expect(registered.lease.settings.timeToLive == 1_000)
         #expect(store.keyspace.lease(registered.participant.lease) == registered.lease)
-        store.pass(900)
+        store.advance(900)
         let again = store.enter("a", at: "n2", for: 2_000)
         #expect(again?.isNew == false && again?.participant == registered.participant, "it stays at home")
-        store.pass(1_900)
+        store.advance(1_900)
         #expect(store.keyspace.participant("a") != nil)
         store.changed = []
-        store.pass(200)
+        store.advance(200)
         #expect(store.keyspace.participant("a") == nil)
         #expect(store.changed.compactMap(\.participant) == ["a"])
         #expect(store.keyspace.lease(registered.participant.lease) == nil)
@@ -53,7 +53,7 @@ extension TimedStore {
         #expect(store.changed.compactMap(\.participant) == ["a"])
         #expect(
             store.participant(RemoveParticipant(name: "a"))
-                == .refused(.coordination(.participant(.notFound("a")))))
+                == .rejected(.coordination(.participant(.notFound("a")))))
         #expect(store.enter("a")?.isNew == true)
     }
 

@@ -48,13 +48,13 @@ private struct NaiveQueues {
     }
 
     mutating func change(_ name: String, _ body: [UInt8], _ change: (inout Message) -> Void) {
-        guard let place = queues[name]?.messages.firstIndex(where: { $0.body == body }) else { return }
-        change(&queues[name]!.messages[place])
+        guard let index = queues[name]?.messages.firstIndex(where: { $0.body == body }) else { return }
+        change(&queues[name]!.messages[index])
     }
 
     mutating func remove(_ name: String, _ body: [UInt8]) -> Message? {
-        guard let place = queues[name]?.messages.firstIndex(where: { $0.body == body }) else { return nil }
-        return queues[name]!.messages.remove(at: place)
+        guard let index = queues[name]?.messages.firstIndex(where: { $0.body == body }) else { return nil }
+        return queues[name]!.messages.remove(at: index)
     }
 
     func find(_ receipt: Receipt, in name: String) -> Message? {
@@ -65,8 +65,8 @@ private struct NaiveQueues {
         guard let queue = queues[name], let message = queue.messages.first(where: { $0.body == body }) else {
             return
         }
-        let most = queue.settings.maximumAttempts
-        guard most > 0, message.attempts >= most else {
+        let maximum = queue.settings.maximumAttempts
+        guard maximum > 0, message.attempts >= maximum else {
             let order = arm()
             return change(name, body) { message in
                 message.receipt = nil
@@ -155,7 +155,7 @@ private struct QueueTrial {
         default:
             let time = Int64(10 + random.below(12) * 10)
             model.pass(until: store.now + time)
-            store.pass(time)
+            store.advance(time)
         }
     }
 
@@ -170,11 +170,11 @@ private struct QueueTrial {
         let queue = model.queues[name] ?? NaiveQueues.Queue()
         let isKnown = message.dedupe.map { queue.ids.contains($0) } ?? false
         guard isKnown || queue.messages.count < queue.settings.maximumLength else {
-            let full = QueueRefusal.full(name, length: queue.settings.maximumLength)
-            #expect(outcome == .refused(.queue(full)))
+            let full = QueueRejection.full(name, length: queue.settings.maximumLength)
+            #expect(outcome == .rejected(.queue(full)))
             return
         }
-        guard let isNew = outcome.given(EnqueuedMessage.self)?.isNew else {
+        guard let isNew = outcome.output(EnqueuedMessage.self)?.isNew else {
             Issue.record("\(outcome)")
             return
         }
@@ -223,16 +223,16 @@ private struct QueueTrial {
         let (name, receipt) = receipts[receipts.count - 1 - random.below(min(12, receipts.count))]
         let outcome = store.queue(make(name, receipt))
         guard model.queues[name] != nil else {
-            #expect(outcome == .refused(.queue(.notFound(name))))
+            #expect(outcome == .rejected(.queue(.notFound(name))))
             return
         }
         guard let message = model.find(receipt, in: name) else {
-            #expect(outcome == .refused(.queue(.receiptExpired(receipt))))
+            #expect(outcome == .rejected(.queue(.receiptExpired(receipt))))
             return
         }
         switch make(name, receipt).value {
         case is AcknowledgeMessage: _ = model.remove(name, message.body)
-        case let action as ReturnMessage:
+        case let action as RequeueMessage:
             model.giveBack(name, message.body, delay: action.delay, now: store.now)
         case let action as ExtendMessage:
             let (until, order) = (store.now + action.visibility, model.arm())
@@ -242,7 +242,7 @@ private struct QueueTrial {
             }
         default: break
         }
-        if case .refused = outcome { Issue.record("a valid receipt was refused: \(outcome)") }
+        if case .rejected = outcome { Issue.record("a valid receipt was refused: \(outcome)") }
     }
 
     mutating func configure(_ name: String) {
@@ -253,7 +253,7 @@ private struct QueueTrial {
         settings.order = random.below(2) == 0 ? .fifo : .priority
         let queue = model.queues[name]
         if let queue, !queue.messages.isEmpty { settings.order = queue.settings.order }
-        guard let isNew = store.queue(.configure(name, settings)).given(ConfiguredQueue.self)?.isNew else {
+        guard let isNew = store.queue(.configure(name, settings)).output(ConfiguredQueue.self)?.isNew else {
             Issue.record("refused")
             return
         }
@@ -263,14 +263,14 @@ private struct QueueTrial {
 
     mutating func purge(_ name: String) {
         let count = model.queues[name]?.messages.count
-        let expected = count.map { Outcome.queue(.purged($0)) } ?? .refused(.queue(.notFound(name)))
+        let expected = count.map { Outcome.queue(.purged($0)) } ?? .rejected(.queue(.notFound(name)))
         #expect(store.queue(.purge(name)) == expected)
         model.queues[name]?.messages = []
     }
 
     mutating func delete(_ name: String) {
         let count = model.queues[name]?.messages.count
-        let expected = count.map { Outcome.queue(.deleted($0)) } ?? .refused(.queue(.notFound(name)))
+        let expected = count.map { Outcome.queue(.deleted($0)) } ?? .rejected(.queue(.notFound(name)))
         #expect(store.queue(.delete(name)) == expected)
         model.queues[name] = nil
     }
@@ -323,7 +323,7 @@ private struct QueueTrial {
         let queues = trial.model.queues.values
         #expect(trial.received > 200 && queues.contains { $0.dead > 0 } && queues.contains { $0.expired > 0 })
         for name in QueueTrial.names { trial.delete(name) }
-        trial.store.pass(100)
+        trial.store.advance(100)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
     }

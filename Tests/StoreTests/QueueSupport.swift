@@ -26,7 +26,7 @@ extension AnyAction {
     }
 
     static func giveBack(_ queue: String, _ receipt: Receipt, delay: Int64) -> AnyAction {
-        AnyAction(ReturnMessage { ($0.queue, $0.receipt, $0.delay) = (queue, receipt, delay) })
+        AnyAction(RequeueMessage { ($0.queue, $0.receipt, $0.delay) = (queue, receipt, delay) })
     }
 
     static func extend(_ queue: String, _ receipt: Receipt, visibility: Int64) -> AnyAction {

@@ -4,9 +4,9 @@ import Testing
 @testable import Store
 
 @Suite struct QueueTests {
-    private func refusal(_ outcome: Outcome) -> QueueRefusal? {
-        guard case .refused(.coordination(.queue(let refusal))) = outcome else { return nil }
-        return refusal
+    private func rejection(_ outcome: Outcome) -> QueueRejection? {
+        guard case .rejected(.coordination(.queue(let rejection))) = outcome else { return nil }
+        return rejection
     }
 
     @Test func `messages come in the order of the log, each to one receiver`() {
@@ -22,7 +22,7 @@ import Testing
             store.queue(.acknowledge("mail", first[0].receipt!))
                 == .coordinated(.queue(.acknowledged(first[0].id))))
         #expect(
-            refusal(store.queue(.acknowledge("mail", first[0].receipt!)))
+            rejection(store.queue(.acknowledge("mail", first[0].receipt!)))
                 == .receiptExpired(first[0].receipt!))
         #expect(store.counts("mail") == "0/2/0")
     }
@@ -31,10 +31,10 @@ import Testing
         var store = TimedStore()
         for text in ["a", "b"] { store.enqueue("mail", text) }
         let first = store.receive("mail", visibility: 500)
-        store.pass(499)
+        store.advance(499)
         #expect(store.counts("mail") == "1/1/0")
         store.changed = []
-        store.pass(1)
+        store.advance(1)
         #expect(store.counts("mail") == "2/0/0")
         #expect(store.changed == [RowKey(.queue, "mail")])
         let again = store.receive("mail", 2)
@@ -45,7 +45,7 @@ import Testing
             .giveBack("mail", first[0].receipt!, delay: 0),
             .extend("mail", first[0].receipt!, visibility: 10),
         ] {
-            #expect(refusal(store.queue(command)) == .receiptExpired(first[0].receipt!))
+            #expect(rejection(store.queue(command)) == .receiptExpired(first[0].receipt!))
         }
         #expect(store.counts("mail") == "0/2/0")
     }
@@ -54,17 +54,17 @@ import Testing
         var store = TimedStore()
         store.enqueue("mail", "a")
         let receipt = store.receive("mail", visibility: 500)[0].receipt!
-        store.pass(400)
+        store.advance(400)
         #expect(
             store.queue(.extend("mail", receipt, visibility: 500))
                 == .coordinated(.queue(.extended(MessageID(receipt.message), visibility: 500))))
-        store.pass(499)
+        store.advance(499)
         #expect(store.counts("mail") == "0/1/0")
         store.queue(.giveBack("mail", receipt, delay: 100))
         #expect(store.counts("mail") == "0/0/1")
-        store.pass(99)
+        store.advance(99)
         #expect(store.receive("mail").isEmpty)
-        store.pass(1)
+        store.advance(1)
         #expect(store.receive("mail").map(\.attempt) == [2])
     }
 
@@ -75,10 +75,10 @@ import Testing
         store.queue(.giveBack("mail", store.receive("mail")[0].receipt!, delay: 0))
         let last = store.receive("mail", visibility: 10)[0]
         #expect(last.attempt == 2)
-        store.pass(10)
+        store.advance(10)
         #expect(store.counts("mail") == "0/0/0" && store.counts("dead") == "1/0/0")
         #expect(store.keyspace.queue("mail")?.dead == 1 && store.keyspace.queue("mail")?.dropped == 0)
-        store.pass(100_000)
+        store.advance(100_000)
         let dead = store.receive("dead")[0]
         #expect(dead.id == last.id && dead.source == "mail" && dead.priority == 3 && dead.attempt == 1)
         store.queue(.configure("mail", QueueSettings(maximumAttempts: 1)))
@@ -97,9 +97,9 @@ import Testing
         #expect(store.keyspace.peek(store.keyspace.queue("jobs")!, limit: 2).map(\.text) == ["e", "b"])
         #expect(store.receive("jobs", 5).map(\.text) == ["e", "b", "d", "a", "c"])
         let change = AnyAction.configure("jobs", QueueSettings(order: .fifo))
-        #expect(refusal(store.queue(change)) == .notEmpty("jobs"))
+        #expect(rejection(store.queue(change)) == .notEmpty("jobs"))
         store.queue(.purge("jobs"))
-        #expect(refusal(store.queue(change)) == nil)
+        #expect(rejection(store.queue(change)) == nil)
     }
 
     @Test func `a dedupe id is enqueued once, as long as it is among those that are remembered`() {
@@ -124,7 +124,7 @@ import Testing
         for number in 1..<Limits.dedupeCount {
             var queue = store.keyspace.coordination.queue("mail")!
             let id = MessageID(store.keyspace.coordination.nextNumber())
-            store.keyspace.coordination.remember("id \(number)", id, in: &queue)
+            store.keyspace.coordination.recordDedupeID("id \(number)", id, in: &queue)
             store.keyspace.coordination.set(queue)
         }
         #expect(store.enqueue("mail", NewMessage(body: [], dedupe: "first")) == first)
@@ -139,13 +139,13 @@ import Testing
         store.queue(.configure("mail", QueueSettings(maximumLength: 2)))
         _ = store.enqueue("mail", NewMessage(body: [1], delay: 300, timeToLive: 1000))
         _ = store.enqueue("mail", NewMessage(body: [2], timeToLive: 1000))
-        #expect(refusal(store.queue(.enqueue("mail", NewMessage(body: [3])))) == .full("mail", length: 2))
+        #expect(rejection(store.queue(.enqueue("mail", NewMessage(body: [3])))) == .full("mail", length: 2))
         #expect(store.counts("mail") == "1/0/1")
-        store.pass(300)
+        store.advance(300)
         #expect(store.receive("mail", 2, visibility: 10_000).map(\.body) == [[1], [2]])
-        store.pass(699)
+        store.advance(699)
         #expect(store.counts("mail") == "0/2/0")
-        store.pass(1)
+        store.advance(1)
         #expect(store.counts("mail") == "0/0/0" && store.keyspace.queue("mail")?.expired == 2)
         #expect(store.deadlines.isEmpty)
     }
@@ -154,20 +154,20 @@ import Testing
         var store = TimedStore()
         store.queue(.configure("mail", QueueSettings(retention: 16_000)))
         store.enqueue("mail", "a")
-        store.pass(500)
+        store.advance(500)
         for _ in 0..<1300 { store.enqueue("mail", "b") }
         #expect(store.deadlines.count == 1)
-        store.pass(15_499)
+        store.advance(15_499)
         #expect(store.counts("mail") == "1301/0/0")
-        store.pass(1000 + 5)
+        store.advance(1000 + 5)
         #expect(store.counts("mail") == "0/0/0" && store.keyspace.queue("mail")?.expired == 1301)
         #expect(store.deadlines.isEmpty)
         store.enqueue("mail", "c")
-        store.pass(10_000)
+        store.advance(10_000)
         store.queue(.configure("mail", QueueSettings(retention: 32_000)))
-        store.pass(31_999)
+        store.advance(31_999)
         #expect(store.counts("mail") == "1/0/0")
-        store.pass(2_001)
+        store.advance(2_001)
         #expect(store.counts("mail") == "0/0/0")
         #expect(store.keyspace.coordination.count == 2)
     }
@@ -182,13 +182,13 @@ import Testing
         #expect(store.queue(.purge("mail")) == .coordinated(.queue(.purged(700))))
         #expect(count - store.keyspace.coordination.count <= 2 * Limits.sweepCount + 10)
         #expect(store.counts("mail") == "0/0/0" && store.receive("mail").isEmpty)
-        #expect(refusal(store.queue(.acknowledge("mail", receipt))) == .receiptExpired(receipt))
+        #expect(rejection(store.queue(.acknowledge("mail", receipt))) == .receiptExpired(receipt))
         store.enqueue("mail", "new")
-        store.pass(20)
+        store.advance(20)
         #expect(store.receive("mail", 5).map(\.text) == ["new"])
         #expect(store.queue(.delete("mail")) == .coordinated(.queue(.deleted(1))))
-        #expect(refusal(store.queue(.purge("mail"))) == .notFound("mail"))
-        store.pass(20)
+        #expect(rejection(store.queue(.purge("mail"))) == .notFound("mail"))
+        store.advance(20)
         #expect(store.keyspace.coordination.count == 0 && store.keyspace.coordination.byteCount == 0)
         #expect(store.deadlines.isEmpty)
     }
@@ -223,22 +223,22 @@ import Testing
         let put = Transaction.Step.put(key: [97], value: [49], returnPrevious: false)
         let ack = Transaction.Step.acknowledge(queue: "in", receipt)
         let enqueue = Transaction.Step.enqueue(queue: "out", NewMessage(body: [50]))
-        func refusal(_ steps: [Transaction.Step]) -> StepRefusal? {
+        func rejection(_ steps: [Transaction.Step]) -> StepRejection? {
             var copy = store
             let digest = copy.keyspace.coordination.byteCount
             guard
-                case .refused(.transaction(.step(_, let refusal))) = copy.apply(
+                case .rejected(.transaction(.step(_, let rejection))) = copy.apply(
                     .transaction(Transaction(then: steps)))
             else { return nil }
             #expect(copy.keyspace.revision == store.keyspace.revision)
             #expect(copy.keyspace.coordination.byteCount == digest)
-            return refusal
+            return rejection
         }
         let wrong = Receipt(message: receipt.message, number: 1)
-        #expect(refusal([put, .acknowledge(queue: "in", wrong)]) == .queue(.receiptExpired(wrong)))
-        #expect(refusal([put, ack, ack]) == .queue(.receiptExpired(receipt)))
-        #expect(refusal([put, .acknowledge(queue: "no", receipt)]) == .queue(.notFound("no")))
-        #expect(refusal([put, ack, enqueue, enqueue, enqueue]) == .queue(.full("out", length: 2)))
+        #expect(rejection([put, .acknowledge(queue: "in", wrong)]) == .queue(.receiptExpired(wrong)))
+        #expect(rejection([put, ack, ack]) == .queue(.receiptExpired(receipt)))
+        #expect(rejection([put, .acknowledge(queue: "no", receipt)]) == .queue(.notFound("no")))
+        #expect(rejection([put, ack, enqueue, enqueue, enqueue]) == .queue(.full("out", length: 2)))
         let get = Transaction.Step.get(key: [97])
         let outcome = store.apply(.transaction(Transaction(then: [enqueue, put, ack, get])))
         guard case .transaction(let told, let revision) = outcome else {
@@ -248,7 +248,7 @@ import Testing
         #expect(revision == Revision(2) && told.results.count == 4)
         #expect(told.results[2] == .wrote(.queue(.acknowledged(MessageID(receipt.message)))))
         #expect(store.counts("in") == "0/0/0" && store.counts("out") == "1/0/0")
-        #expect(refusal([ack]) == .queue(.receiptExpired(receipt)))
+        #expect(rejection([ack]) == .queue(.receiptExpired(receipt)))
         let all = Operation.transaction(Transaction(then: [enqueue, put, ack, get]))
         let command = Command(
             requestID: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 3), operation: all)
@@ -263,7 +263,7 @@ import Testing
             .acknowledge("q", receipt), .giveBack("q", receipt, delay: 0),
             .extend("q", receipt, visibility: 1), .purge("q"), .delete("q"),
         ] {
-            #expect(refusal(store.queue(command)) == .notFound("q"))
+            #expect(rejection(store.queue(command)) == .notFound("q"))
         }
         #expect(Receipt("\(receipt)") == receipt)
         for text in ["", "1", "1-", "-1", "01-2", "1-2-3", "A-1", "+1-2", "zzzzzzzzzzzzzzzz-1"] {
@@ -286,7 +286,7 @@ import Testing
             .queue(.receive("q", maximum: 1, visibility: 5, consumer: "")),
             .queue(.acknowledge("q", receipt)), .queue(.giveBack("q", receipt, delay: 7)),
             .queue(.extend("q", receipt, visibility: 8)), .queue(.purge("q")), .queue(.delete("q")),
-            .barrier(.configure("b", BarrierTerms(parties: 3, timeToLive: 4, isOnce: true))),
+            .barrier(.configure("b", BarrierSettings(parties: 3, timeToLive: 4, isOnce: true))),
             .barrier(.arrive("b", Arrival(member: "m"))),
             .barrier(.arrive("b", Arrival(member: "m", wait: 1, lease: "l", generation: 2, parties: 3))),
             .barrier(.leave("b", member: "m", wait: 9)), .barrier(.reset("b")), .barrier(.delete("b")),
@@ -300,9 +300,9 @@ import Testing
             for end in 25..<bytes.count {
                 #expect(throws: CommandError.self) { try Command(decoding: Array(bytes[..<end])) }
             }
-            for place in 25..<bytes.count {
+            for index in 25..<bytes.count {
                 var changed = bytes
-                changed[place] ^= 128
+                changed[index] ^= 128
                 if let other = try? Command(decoding: changed) { #expect(other.encode() == changed) }
             }
         }
@@ -315,18 +315,18 @@ import Testing
             .queue(.enqueue("q", NewMessage(body: [], dedupe: ""))),
             .queue(.receive("q", maximum: 0, visibility: nil, consumer: "")),
             .queue(.extend("q", receipt, visibility: 0)),
-            .barrier(.configure("b", BarrierTerms(parties: 0))),
+            .barrier(.configure("b", BarrierSettings(parties: 0))),
             .barrier(.arrive("b", Arrival(member: ""))),
             .barrier(.arrive("b", Arrival(member: "m", parties: 5000))),
         ] {
             var store = TimedStore()
-            #expect(store.apply(command) == .refused(.malformedCommand), "\(command)")
+            #expect(store.apply(command) == .rejected(.malformedCommand), "\(command)")
         }
     }
 }
 
 extension Outcome {
     fileprivate var isDeadReturn: Bool {
-        given(ReturnedMessage.self)?.isDead == true
+        output(RequeuedMessage.self)?.isDead == true
     }
 }

@@ -8,17 +8,17 @@ import Testing
 
     private func store(_ quotas: (String, Int)...) -> GuardedStore {
         var store = GuardedStore(isEnabled: false)
-        for (prefix, most) in quotas { #expect(set(prefix, most, &store) == nil) }
+        for (prefix, maximum) in quotas { #expect(set(prefix, maximum, &store) == nil) }
         return store
     }
 
-    private func set(_ prefix: String, _ most: Int, _ store: inout GuardedStore) -> AccessRefusal? {
-        let quota = Quota { ($0.prefix, $0.most) = (prefix, most) }
+    private func set(_ prefix: String, _ maximum: Int, _ store: inout GuardedStore) -> AccessRejection? {
+        let quota = Quota { ($0.prefix, $0.maxBytes) = (prefix, maximum) }
         return store.apply(.act(PutQuota { $0.quota = quota }), by: "root").denial
     }
 
     private func put(
-        _ key: String, _ count: Int, _ condition: Guard? = nil
+        _ key: String, _ count: Int, _ condition: Precondition? = nil
     ) -> Store.Operation {
         .put(
             key: bytes(key), value: [UInt8](repeating: 48, count: count), guard: condition,
@@ -28,7 +28,7 @@ import Testing
     @Test func `take what fits, and say what does not`() {
         var store = store(("a/", 20))
         #expect(store.apply(put("a/1", 10)).denial == nil)
-        #expect(store.apply(put("a/2", 5)).denial == .overQuota(prefix: "a/", most: 20, used: 13))
+        #expect(store.apply(put("a/2", 5)).denial == .overQuota(prefix: "a/", maximum: 20, used: 13))
         #expect(store.apply(put("a/2", 4)).denial == nil)
         #expect(store.apply(put("b", 100)).denial == nil)
         // A write that shrinks a value is always allowed, even over the quota.
@@ -41,7 +41,7 @@ import Testing
     @Test func `come after conditions`() {
         var store = store(("a", 5))
         #expect(store.apply(put("a", 4)).denial == nil)
-        guard case .refused(.preconditionFailed) = store.apply(put("a", 9, .absent)) else {
+        guard case .rejected(.preconditionFailed) = store.apply(put("a", 9, .absent)) else {
             Issue.record("the condition does not hold")
             return
         }
@@ -67,7 +67,7 @@ import Testing
 
     @Test func `are not remembered as the outcome of a request that may come again`() {
         var store = store(("a", 5))
-        let once = OnceKey(key: "k", fingerprint: 1)
+        let once = IdempotencyKey(key: "k", fingerprint: 1)
         #expect(store.apply(put("a", 9), once: once).denial != nil)
         #expect(set("a", 50, &store) == nil)
         #expect(store.apply(put("a", 9), once: once).denial == nil)
@@ -87,7 +87,7 @@ import Testing
 
     /// After any operation, the recorded usage is exact, and no write takes a prefix over its quota.
     @Test func `hold through any writes, and after a checkpoint`() throws {
-        var random = SeededGenerator(seed: 7)
+        var random = SeededRandom(seed: 7)
         var store = store(("a", 60), ("ab", 25), ("b", 0))
         func key() -> String { ["a", "ab", "abc", "ac", "b", "ä"][Int(random.next(below: 6))] }
         for step in 0..<3_000 {
@@ -113,11 +113,11 @@ import Testing
                 }
             _ = store.apply(operation)
             var counted = store.keyspace
-            let isSound = counted.recountQuotas()
-            #expect(isSound)
+            let isValid = counted.recountQuotas()
+            #expect(isValid)
             #expect(counted.quotas == store.keyspace.quotas, "step \(step): \(operation)")
             for (old, new) in zip(before, store.keyspace.quotas) {
-                #expect(new.used <= max(new.most, old.used), "step \(step): \(operation)")
+                #expect(new.used <= max(new.maxBytes, old.used), "step \(step): \(operation)")
             }
         }
     }

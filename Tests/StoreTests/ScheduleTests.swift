@@ -28,51 +28,51 @@ import Testing
 
     @Test func `a task is added at each time, also after a restart`() throws {
         var store = store(at: "2026-12-18 10:03:20")
-        let made = store.task(PutSchedule("s", try plan("*/5 * * * *")))
-        guard case .coordinated(.task(.scheduled(let schedule, isNew: true))) = made else {
-            Issue.record("\(made)")
+        let created = store.task(PutSchedule("s", try plan("*/5 * * * *")))
+        guard case .coordinated(.task(.scheduled(let schedule, isNew: true))) = created else {
+            Issue.record("\(created)")
             return
         }
         #expect(schedule.next == wallTime("2026-12-18 10:05") && schedule.last == nil)
-        store.pass(7 * minute)
+        store.advance(7 * minute)
         #expect(times(store) == ["10:05:00", "10:10:00"])
         let isSame = try store.restore()
         #expect(isSame)
-        store.pass(5 * minute)
+        store.advance(5 * minute)
         #expect(times(store) == ["10:05:00", "10:10:00", "10:15:00"])
         let known = try #require(store.keyspace.schedule("s"))
         #expect(known.next == wallTime("2026-12-18 10:20") && known.skipped == 0)
         #expect(known.last?.time == wallTime("2026-12-18 10:15"))
         #expect(store.task(DeleteSchedule("s")) == .coordinated(.task(.unscheduled("s"))))
-        #expect(store.task(DeleteSchedule("s")) == .refused(.task(.scheduleNotFound("s"))))
-        store.pass(3 * Limits.finishedTaskMilliseconds)
+        #expect(store.task(DeleteSchedule("s")) == .rejected(.task(.scheduleNotFound("s"))))
+        store.advance(3 * Limits.finishedTaskMilliseconds)
         #expect(times(store).count == 3 && store.deadlines.isEmpty)
     }
 
     @Test func `a clock that is set back repeats nothing, one that is set forward makes up for one`() throws {
         var store = store(at: "2026-12-18 10:03:20")
         store.task(PutSchedule("s", try plan("*/5 * * * *")))
-        store.pass(2 * minute)
+        store.advance(2 * minute)
         store.clockOffset -= 20 * minute
-        store.pass(19 * minute)
+        store.advance(19 * minute)
         #expect(times(store) == ["10:05:00"])
-        store.pass(10 * minute)
+        store.advance(10 * minute)
         #expect(times(store) == ["10:05:00", "10:10:00"])
         store.clockOffset += 3 * 60 * minute
-        store.pass(minute)
+        store.advance(minute)
         #expect(times(store) == ["10:05:00", "10:10:00", "13:15:00"])
     }
 
     @Test func `while the clock stands still it is looked at now and then`() throws {
         var store = store(at: "2026-12-18 10:04:59")
         store.task(PutSchedule("s", try plan("5 10 * * *")))
-        store.pass(990)
+        store.advance(990)
         store.task(HeartbeatTask(TaskID(1), token: 1))
         store.clockOffset -= 10 * minute
         let before = store.keyspace.appliedIndex.rawValue
-        store.pass(minute)
+        store.advance(minute)
         #expect(store.keyspace.appliedIndex.rawValue - before <= 241)
-        store.pass(10 * minute)
+        store.advance(10 * minute)
         #expect(times(store).count == 1)
     }
 
@@ -81,7 +81,7 @@ import Testing
         store.task(PutSchedule("s", try plan("* * * * *")))
         store.task(PutSchedule("rare", try plan("0 12 1 1 *", "r")))
         store.clockOffset += 24 * 60 * minute
-        store.pass(minute)
+        store.advance(minute)
         #expect(times(store).count == 1)
         #expect(times(store, "r").isEmpty)
     }
@@ -89,11 +89,11 @@ import Testing
     @Test func `with skip there is no second task while the last one is not finished`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         store.task(PutSchedule("s", try plan("* * * * *", skipsOverlap: true)))
-        store.pass(3 * minute)
+        store.advance(3 * minute)
         #expect(times(store) == ["10:01:00"] && store.keyspace.schedule("s")?.skipped == 2)
         let claim = store.claim()[0]
         store.task(CompleteTask(claim.id, token: claim.token, result: []))
-        store.pass(minute)
+        store.advance(minute)
         #expect(times(store) == ["10:01:00", "10:04:00"])
     }
 
@@ -103,12 +103,12 @@ import Testing
         // The schedule is due, but its timer has not fired yet.
         store.clockOffset += 30_000
         store.task(PutSchedule("s", try plan("* * * * *", "other")))
-        store.pass(10)
+        store.advance(10)
         #expect(times(store, "other") == ["10:01:00"])
         store.task(PutSchedule("s", try plan("*/2 * * * *", "other")))
-        store.pass(59_000)
+        store.advance(59_000)
         #expect(times(store, "other").count == 1)
-        store.pass(2_000)
+        store.advance(2_000)
         #expect(times(store, "other").count == 2)
         let page = store.keyspace.schedules(limit: 5)
         #expect(page.map(\.name) == ["s"] && store.keyspace.schedules(after: "s", limit: 5).isEmpty)
@@ -117,7 +117,7 @@ import Testing
     @Test func `many that are due at once all add their tasks`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         for number in 0..<200 { store.task(PutSchedule("s\(number)", try plan("@hourly"))) }
-        store.pass(60 * minute)
+        store.advance(60 * minute)
         #expect(times(store).count == 200 && Set(times(store)) == ["11:00:00"])
         let isSame = try store.restore()
         #expect(isSame)
@@ -134,12 +134,12 @@ import Testing
             DeleteSchedule("a"),
         ]
         let bad: [any TaskAction] = [PutSchedule("a", late), PutSchedule("a", long), DeleteSchedule("")]
-        for (place, command) in (good + bad).enumerated() {
+        for (index, command) in (good + bad).enumerated() {
             var writer = ByteWriter()
             AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "\(place)")
+            #expect(read == (index < good.count ? .act(AnyAction(command)) : nil), "\(index)")
         }
     }
 }

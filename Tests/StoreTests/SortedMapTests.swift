@@ -14,24 +14,24 @@ final class Word {
 }
 
 enum ByWord: SortOrder {
-    static func place(of word: Word) -> Place {
+    static func searchKey(of word: Word) -> SearchKey {
         // The array lives as long as the element, and its storage does not move unless it is mutated.
-        Place(word.bytes.withUnsafeBytes { $0 })
+        SearchKey(word.bytes.withUnsafeBytes { $0 })
     }
 }
 
 extension SortedMap where Order == ByWord {
     func get(_ bytes: [UInt8]) -> Word? {
-        bytes.withUnsafeBytes { find(Place($0))?.takeUnretainedValue() }
+        bytes.withUnsafeBytes { find(SearchKey($0))?.takeUnretainedValue() }
     }
 
     @discardableResult mutating func remove(_ bytes: [UInt8]) -> Word? {
-        bytes.withUnsafeBytes { remove(at: Place($0)) }
+        bytes.withUnsafeBytes { remove(at: SearchKey($0)) }
     }
 
     func words(from start: [UInt8] = [], to end: [UInt8]? = nil, descending: Bool = false) -> [[UInt8]] {
         var found: [[UInt8]] = []
-        KeyRange(start: start, end: end).withPlaces { start, end in
+        KeyRange(start: start, end: end).withSearchKeys { start, end in
             scan(from: start, to: end, descending: descending) {
                 found.append($0.bytes)
                 return true
@@ -55,11 +55,15 @@ extension SortedMap where Order == ByWord {
     ) -> String? {
         if node.count > node.capacity { return "too full" }
         if !isRoot && node.count < (node.isLeaf ? 1 : 2) { return "too empty" }
-        for slot in node.firstText..<max(node.firstText, node.count) {
-            let text = place(in: node, slot).text
+        for slot in node.firstKeyedSlot..<max(node.firstKeyedSlot, node.count) {
+            let text = searchKey(in: node, slot).text
             if !text.starts(with: node.commonBytes) { return "common bytes are not common" }
-            if Place.prefix(of: text, skipping: node.common) != node.prefix(slot) { return "wrong prefix" }
-            if slot > node.firstText, Place.compare(place(in: node, slot - 1), place(in: node, slot)) >= 0 {
+            if SearchKey.prefix(of: text, skipping: node.common) != node.prefix(slot) {
+                return "wrong prefix"
+            }
+            if slot > node.firstKeyedSlot,
+                SearchKey.compare(searchKey(in: node, slot - 1), searchKey(in: node, slot)) >= 0
+            {
                 return "out of order"
             }
         }
@@ -72,18 +76,20 @@ extension SortedMap where Order == ByWord {
             let child = node.child(slot)
             if let problem = check(child, isRoot: false, depth: depth + 1, &depths, &total) { return problem }
             let ends = (edge(child, first: true), edge(child, first: false))
-            if slot > 0, Place.compare(node.separatorPlace(slot), ends.0) > 0 { return "separator too high" }
-            if slot + 1 < node.count, Place.compare(node.separatorPlace(slot + 1), ends.1) <= 0 {
+            if slot > 0, SearchKey.compare(node.separatorKey(slot), ends.0) > 0 {
+                return "separator too high"
+            }
+            if slot + 1 < node.count, SearchKey.compare(node.separatorKey(slot + 1), ends.1) <= 0 {
                 return "separator too low"
             }
         }
         return nil
     }
 
-    private static func edge(_ node: NodeView, first: Bool) -> Place {
+    private static func edge(_ node: NodeView, first: Bool) -> SearchKey {
         var node = node
         while !node.isLeaf { node = node.child(first ? 0 : node.count - 1) }
-        return place(node.reference(first ? 0 : node.count - 1))
+        return searchKey(node.reference(first ? 0 : node.count - 1))
     }
 }
 
@@ -92,9 +98,9 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     var elements = elements
     func permute(_ count: Int) {
         if count <= 1 { return body(elements) }
-        for place in 0..<count {
+        for index in 0..<count {
             permute(count - 1)
-            elements.swapAt(count % 2 == 0 ? place : 0, count - 1)
+            elements.swapAt(count % 2 == 0 ? index : 0, count - 1)
         }
     }
     permute(elements.count)
@@ -173,7 +179,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
             let inside = words.filter { KeyRange(start: a, end: b).contains($0) }
             #expect(map.words(from: a, to: b) == inside)
             #expect(map.words(from: a, to: b, descending: true) == inside.reversed())
-            let count = KeyRange(start: a, end: b).withPlaces { map.count(from: $0, to: $1) }
+            let count = KeyRange(start: a, end: b).withSearchKeys { map.count(from: $0, to: $1) }
             #expect(count == inside.count)
             copies.append((map, words))
             if copies.count > 5 { copies.remove(at: random.below(5)) }
@@ -191,7 +197,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         let ranges = [(0, 300), (0, 1), (299, 300), (0, 299), (1, 300), (17, 17), (40, 260), (100, 103)]
         for (first, end) in ranges {
             var map = full
-            let removed = KeyRange(start: keys[first], end: end < 300 ? keys[end] : nil).withPlaces {
+            let removed = KeyRange(start: keys[first], end: end < 300 ? keys[end] : nil).withSearchKeys {
                 map.removeAll(from: $0, to: $1, inPartsOf: 3).joined().map { $0.takeRetainedValue().bytes }
             }
             #expect(removed == Array(keys[first..<end]))
@@ -206,12 +212,12 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         let keys = (0..<600).map { [UInt8(ascii: "k"), UInt8($0 / 256), UInt8($0 % 256)] }
         var full = SortedMap<ByWord>(leafCapacity: capacity, innerCapacity: max(4, capacity))
         for key in keys { full.insert(Word(key)) }
-        var random = SeededGenerator(seed: tenths)
+        var random = SeededRandom(seed: tenths)
         let chosen = keys.filter { _ in random.next() % 10 < tenths }
         var cursor = SortedMap<ByWord>.Cursor(full)
         // Some of the searched keys do not exist.
         let found = chosen.flatMap { $0[2] % 4 == 3 ? [$0, $0 + [0]] : [$0] }
-            .compactMap { key in key.withUnsafeBytes { cursor.find(Place($0)) } }
+            .compactMap { key in key.withUnsafeBytes { cursor.find(SearchKey($0)) } }
         var map = full
         map.removeAll(found)
         #expect(found.map { $0.takeRetainedValue().bytes } == chosen)
@@ -225,7 +231,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         let keys = (0..<600).map { [UInt8(ascii: "k"), UInt8($0 / 256), UInt8($0 % 256)] }
         let late = keys.indices.filter { $0 % step == 0 && !(200..<300).contains($0) }
         var map = SortedMap<ByWord>(leafCapacity: capacity, innerCapacity: max(4, capacity))
-        for place in keys.indices where !late.contains(place) { map.insert(Word(keys[place])) }
+        for index in keys.indices where !late.contains(index) { map.insert(Word(keys[index])) }
         let before = map
         map.insertAll(late.map { Unmanaged.passRetained(Word(keys[$0])) })
         #expect(map.words() == keys)
@@ -271,7 +277,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
             let view = NodeView(node)
             // Small numbers produce duplicates. The last few are the maximum value.
             var prefixes = (0..<count).map { _ in UInt64(random.below(max(1, count))) * 2 + 1 }.sorted()
-            for place in prefixes.indices.suffix(random.below(3)) { prefixes[place] = .max }
+            for index in prefixes.indices.suffix(random.below(3)) { prefixes[index] = .max }
             for (slot, prefix) in prefixes.enumerated() { view.setPrefix(slot, prefix) }
             for _ in 0..<60 {
                 let low = random.below(count + 1)
@@ -293,10 +299,10 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         #expect(map.check() == nil)
         let sorted = keys.sorted { $0.lexicographicallyPrecedes($1) }
         #expect(map.words() == sorted)
-        for (place, key) in sorted.enumerated() {
+        for (index, key) in sorted.enumerated() {
             if map.get(key)?.bytes != key { Issue.record("\(key) is lost") }
             if map.get(key + [0]) != nil { Issue.record("\(key) is found in another's place") }
-            if map.words(from: key + [0]).first != sorted.dropFirst(place + 1).first {
+            if map.words(from: key + [0]).first != sorted.dropFirst(index + 1).first {
                 Issue.record("what follows \(key)")
             }
         }

@@ -38,7 +38,7 @@ import Testing
     @Test func `a circle is told in its order`() {
         func circle(_ after: [Int]...) -> [Int]? {
             let items = after.map { TaskBatch.Item(NewTask(kind: "k"), after: $0) }
-            do throws(TaskBatch.Circle) { _ = try TaskBatch(items) } catch { return error.places }
+            do throws(TaskBatch.DependencyCycle) { _ = try TaskBatch(items) } catch { return error.indices }
             return nil
         }
         #expect(circle([0]) == [0])
@@ -55,12 +55,13 @@ import Testing
         var items = [TaskBatch.Item(NewTask(kind: "a")), TaskBatch.Item(NewTask(kind: "b"))]
         items[1].task.after = [TaskID(77)]
         let refused = store.task(AddTaskBatch(try TaskBatch(items)))
-        #expect(refused == .refused(.task(.unknownDependency(TaskID(77)))))
+        #expect(refused == .rejected(.task(.unknownDependency(TaskID(77)))))
         items[1].task.after = []
         items[1].task.start = .after(Limits.queueMilliseconds)
         for number in 0..<Limits.taskLanes - 2 { _ = store.add("kind\(number)") }
         #expect(
-            store.task(AddTaskBatch(try TaskBatch(items))) == .refused(.task(.tooManyLanes(Limits.taskLanes)))
+            store.task(AddTaskBatch(try TaskBatch(items)))
+                == .rejected(.task(.tooManyLanes(Limits.taskLanes)))
         )
         #expect(store.keyspace.taskCounts.unfinished == Limits.taskLanes - 1)
         #expect(store.keyspace.digest != before && store.state(old) == .ready)
@@ -79,19 +80,19 @@ import Testing
         #expect(store.keyspace.task(tasks[0].id)?.after == [old])
         store.task(CancelTask(old))
         #expect(store.state(tasks[0].id) == .failed)
-        let doomed = added(store.task(AddTaskBatch(list)))
-        #expect(doomed.map(\.state) == [.failed, .cancelled, .cancelled])
+        let toRemove = added(store.task(AddTaskBatch(list)))
+        #expect(toRemove.map(\.state) == [.failed, .cancelled, .cancelled])
     }
 
     @Test func `a thousand tasks, one after the other`() throws {
         var store = TimedStore()
-        let items = (0..<Limits.taskBatch).map { place in
-            TaskBatch.Item(NewTask(kind: "k"), after: place == 0 ? [] : [place - 1])
+        let items = (0..<Limits.taskBatch).map { index in
+            TaskBatch.Item(NewTask(kind: "k"), after: index == 0 ? [] : [index - 1])
         }
         let ids = added(store.task(AddTaskBatch(try TaskBatch(items)))).map(\.id)
         for id in ids.prefix(10) { #expect(finish(&store) == [id]) }
         store.task(CancelTask(ids[10]))
-        store.pass(10)
+        store.advance(10)
         #expect(store.state(ids[999]) == .failed)
     }
 
@@ -105,17 +106,17 @@ import Testing
         var reader = ByteReader(bytes)
         #expect(try CoordinationCommand(reading: &reader) == .act(AnyAction(AddTaskBatch(list))))
         // Find the byte after the dependency count, which holds the first task's dependency index.
-        let place = try #require(
-            bytes.indices.first { place in
+        let index = try #require(
+            bytes.indices.first { index in
                 var other = bytes
-                other[place] = 0
+                other[index] = 0
                 var reader = ByteReader(other)
-                return bytes[place] == 1 && other.count > place + 3 && bytes[place - 1] == 1
+                return bytes[index] == 1 && other.count > index + 3 && bytes[index - 1] == 1
                     && (try? CoordinationCommand(reading: &reader)) == nil
             })
         for wrong: UInt8 in [0, 2, 100] {
             var other = bytes
-            other[place] = wrong
+            other[index] = wrong
             var reader = ByteReader(other)
             #expect(throws: ByteReaderError.self) { try CoordinationCommand(reading: &reader) }
         }

@@ -136,7 +136,7 @@ private struct TaskTrial {
 
     mutating func pass(_ time: Int64) {
         model.pass(until: store.now + time)
-        store.pass(time)
+        store.advance(time)
         compare()
     }
 
@@ -217,7 +217,7 @@ private struct TaskTrial {
         let command = make(id, token)
         let outcome = store.task(command)
         guard let task = model.tasks[id] else {
-            #expect(outcome == .refused(.task(.notFound(id))))
+            #expect(outcome == .rejected(.task(.notFound(id))))
             return
         }
         if command is CompleteTask, task.state == .completed, task.token == token {
@@ -226,17 +226,17 @@ private struct TaskTrial {
             return
         }
         guard task.state == .claimed, task.token == token else {
-            if command is FailTask, store.keyspace.task(id)?.standing == .failed(.reported) {
+            if command is FailTask, store.keyspace.task(id)?.status == .failed(.reported) {
                 return
             }
-            #expect(outcome == .refused(.task(.notHolder(id, token: token))))
+            #expect(outcome == .rejected(.task(.notHolder(id, token: token))))
             seen["refused", default: 0] += 1
             return
         }
-        carryOut(command, outcome, task)
+        apply(command, outcome, task)
     }
 
-    private mutating func carryOut(
+    private mutating func apply(
         _ command: any TaskAction, _ outcome: Outcome, _ task: NaiveTasks.Record
     ) {
         let id = task.id
@@ -264,7 +264,7 @@ private struct TaskTrial {
         case is HeartbeatTask, is ReportTaskProgress: model.tasks[id]?.end = store.now + task.new.timeout
         default: Issue.record("not about a claim: \(command)")
         }
-        if case .refused = outcome { Issue.record("a valid token was refused: \(outcome)") }
+        if case .rejected = outcome { Issue.record("a valid token was refused: \(outcome)") }
     }
 
     mutating func cancel() {
@@ -274,7 +274,7 @@ private struct TaskTrial {
         guard let task = model.tasks[id] else { return }
         let outcome = store.task(CancelTask(id))
         if [.completed, .failed].contains(task.state) {
-            #expect(outcome == .refused(.task(.finished(id, task.state))))
+            #expect(outcome == .rejected(.task(.finished(id, task.state))))
         } else {
             #expect(outcome == .coordinated(.task(.cancelled(id))))
             if task.state != .cancelled { model.finish(id, .cancelled, at: store.now) }
@@ -301,7 +301,7 @@ private struct TaskTrial {
         let name = Self.workers[random.below(3)]
         let outcome = store.task(RemoveWorker(worker: name))
         guard model.workers[name] != nil else {
-            #expect(outcome == .refused(.task(.workerNotFound(name))))
+            #expect(outcome == .rejected(.task(.workerNotFound(name))))
             return
         }
         let count = model.held(by: name).count
@@ -348,7 +348,7 @@ private struct TaskTrial {
         #expect(stated.isSubset(of: Self.specified), "a step that is not specified: \(stated)")
     }
 
-    private static func step(_ step: CoordinationStep) -> String? {
+    private static func step(_ step: CoordinationTransition) -> String? {
         guard case .task(_, _, _, let from, let to, let cause) = step else { return nil }
         return "\(cause) \(from) \(to)"
     }
@@ -376,7 +376,7 @@ private struct TaskTrial {
         #expect(trial.model.forgotten > 20)
         // Cancel the remaining tasks, and let all of them expire.
         for id in trial.model.tasks.keys.sorted() { trial.store.task(CancelTask(id)) }
-        trial.store.pass(2 * Limits.finishedTaskMilliseconds)
+        trial.store.advance(2 * Limits.finishedTaskMilliseconds)
         #expect(trial.store.keyspace.coordination.count == 0, "something is left over")
         #expect(trial.store.keyspace.coordination.byteCount == 0 && trial.store.deadlines.isEmpty)
     }

@@ -34,9 +34,9 @@ extension TimedStore {
 }
 
 @Suite struct TaskTests {
-    private func refusal(_ outcome: Outcome) -> TaskRefusal? {
-        guard case .refused(.coordination(.task(let refusal))) = outcome else { return nil }
-        return refusal
+    private func rejection(_ outcome: Outcome) -> TaskRejection? {
+        guard case .rejected(.coordination(.task(let rejection))) = outcome else { return nil }
+        return rejection
     }
 
     @Test func `the older of two tasks comes first, the more urgent before both, each to one worker`() {
@@ -59,9 +59,9 @@ extension TimedStore {
         var store = TimedStore()
         let id = store.add { $0.timeout = 500 }
         let old = store.claim()[0].token
-        store.pass(499)
+        store.advance(499)
         #expect(store.state(id) == .claimed)
-        store.pass(1)
+        store.advance(1)
         #expect(store.state(id) == .ready)
         for token in [old, 0, old + 1] {
             for command: any TaskAction in [
@@ -69,22 +69,22 @@ extension TimedStore {
                 ReportTaskProgress(id, token: token, [7]), ReleaseTask(id, token: token),
                 FailTask(id, token: token, reason: [7], isFinal: true),
             ] {
-                #expect(refusal(store.task(command)) == .notHolder(id, token: token))
+                #expect(rejection(store.task(command)) == .notHolder(id, token: token))
             }
         }
         let again = store.claim("v")[0]
         #expect(again.id == id && again.attempt == 2 && again.token > old)
         #expect(
-            refusal(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
+            rejection(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
         #expect(store.state(id) == .claimed && store.keyspace.result(of: id) == nil)
         let done = Outcome.coordinated(.task(.completed(id)))
         #expect(store.task(CompleteTask(id, token: again.token, result: [1])) == done)
         #expect(store.task(CompleteTask(id, token: again.token, result: [2])) == done)
         #expect(store.keyspace.result(of: id) == [1], "the first result stays")
         #expect(
-            refusal(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
-        #expect(refusal(store.task(CancelTask(id))) == .finished(id, .completed))
-        store.pass(60_000)
+            rejection(store.task(CompleteTask(id, token: old, result: [7]))) == .notHolder(id, token: old))
+        #expect(rejection(store.task(CancelTask(id))) == .finished(id, .completed))
+        store.advance(60_000)
         #expect(store.claim().isEmpty, "what is finished is never handed out again")
     }
 
@@ -92,16 +92,16 @@ extension TimedStore {
         var store = TimedStore()
         let id = store.add { $0.timeout = 1_000 }
         let token = store.claim()[0].token
-        store.pass(900)
+        store.advance(900)
         #expect(
             store.task(HeartbeatTask(id, token: token))
                 == .coordinated(
-                    .task(.kept(id, deadline: WallTime(milliseconds: store.now + 1_000)))))
-        store.pass(900)
+                    .task(.extended(id, deadline: WallTime(milliseconds: store.now + 1_000)))))
+        store.advance(900)
         store.task(ReportTaskProgress(id, token: token, [5]))
-        store.pass(999)
+        store.advance(999)
         #expect(store.state(id) == .claimed && store.keyspace.progress(of: id) == [5])
-        store.pass(1)
+        store.advance(1)
         #expect(store.state(id) == .ready)
         store.task(CompleteTask(id, token: store.claim()[0].token, result: []))
         #expect(store.keyspace.progress(of: id) == nil && store.keyspace.payload(of: id).isEmpty)
@@ -115,15 +115,15 @@ extension TimedStore {
             #expect(claim.attempt == attempt)
             let failed = store.task(FailTask(id, token: claim.token, reason: [9], isFinal: false))
             #expect(failed == .coordinated(.task(.failed(id, retryAfter: delay))))
-            store.pass(delay - 1)
+            store.advance(delay - 1)
             #expect(store.state(id) == .waiting && store.claim().isEmpty)
-            store.pass(1)
+            store.advance(1)
         }
         let last = store.claim()[0].token
         let dead = Outcome.coordinated(.task(.failed(id, retryAfter: nil)))
         #expect(store.task(FailTask(id, token: last, reason: [8], isFinal: false)) == dead)
         #expect(store.task(FailTask(id, token: last, reason: [7], isFinal: false)) == dead, "asked again")
-        #expect(store.keyspace.task(id)?.standing == .failed(.reported))
+        #expect(store.keyspace.task(id)?.status == .failed(.reported))
         #expect(store.keyspace.reason(of: id) == [8] && store.keyspace.payload(of: id) == Array("do".utf8))
         let other = store.add()
         store.task(FailTask(other, token: store.claim()[0].token, reason: [], isFinal: true))
@@ -138,10 +138,10 @@ extension TimedStore {
             $0.timeout = 100
         }
         _ = store.claim()
-        store.pass(100)
+        store.advance(100)
         #expect(store.claim()[0].attempt == 2)
-        store.pass(100)
-        #expect(store.keyspace.task(id)?.standing == .failed(.timedOut) && store.claim().isEmpty)
+        store.advance(100)
+        #expect(store.keyspace.task(id)?.status == .failed(.timedOut) && store.claim().isEmpty)
     }
 
     @Test func `what is given back, or was never heard of, does not count as an attempt`() {
@@ -172,18 +172,18 @@ extension TimedStore {
         #expect(store.state(both) == .ready)
         store.task(CompleteTask(both, token: store.claim()[0].token, result: []))
         #expect(store.state(later) == .waiting, "its time has not come")
-        store.pass(500)
+        store.advance(500)
         #expect(store.state(later) == .ready)
         let after = store.add("c") { $0.after = [a, later] }
         let last = store.add("c") { $0.after = [after] }
         store.task(CancelTask(later))
-        #expect(store.keyspace.task(after)?.standing == .failed(.dependency(later)))
-        #expect(store.keyspace.task(last)?.standing == .failed(.dependency(after)))
-        let doomed = store.add("c") { $0.after = [last] }
-        #expect(store.keyspace.task(doomed)?.standing == .failed(.dependency(last)))
+        #expect(store.keyspace.task(after)?.status == .failed(.dependency(later)))
+        #expect(store.keyspace.task(last)?.status == .failed(.dependency(after)))
+        let toRemove = store.add("c") { $0.after = [last] }
+        #expect(store.keyspace.task(toRemove)?.status == .failed(.dependency(last)))
         var lost = NewTask(kind: "c")
         lost.after = [TaskID(999)]
-        #expect(refusal(store.task(AddTask(lost))) == .unknownDependency(TaskID(999)))
+        #expect(rejection(store.task(AddTask(lost))) == .unknownDependency(TaskID(999)))
     }
 
     @Test func `a thousand tasks that come after one are told in pieces`() throws {
@@ -199,7 +199,7 @@ extension TimedStore {
             }
             let state = succeeded ? TaskState.ready : .failed
             #expect(store.keyspace.taskCounts[state] == (succeeded ? 512 : 513))
-            store.pass(10)
+            store.advance(10)
             #expect(ids.allSatisfy { store.state($0) == state })
             let isSame = try store.restore()
             #expect(isSame)
@@ -216,26 +216,26 @@ extension TimedStore {
         let ids = (0..<3).map { _ in store.add { $0.maximumAttempts = 2 } }
         #expect(store.claim("w", [], 5).map(\.id) == [ids[0], ids[1]])
         #expect(store.claim("w").isEmpty)
-        store.pass(29_000)
+        store.advance(29_000)
         store.register("w", 10_000, capacity: 2)
         let held = ids.prefix(2).map { store.keyspace.task($0)?.lastToken ?? 0 }
         for (id, token) in zip(ids, held) { store.task(HeartbeatTask(id, token: token)) }
-        store.pass(9_999)
+        store.advance(9_999)
         #expect(store.keyspace.claimCount(of: "w") == 2)
         store.changed = []
-        store.pass(1)
+        store.advance(1)
         #expect(store.keyspace.worker("w") == nil && store.keyspace.lease(worker.lease) == nil)
         #expect(store.state(ids[0]) == .ready && store.changed.contains(RowKey(.taskLane, "k")))
         #expect(
-            refusal(store.task(CompleteTask(ids[0], token: held[0], result: [])))
+            rejection(store.task(CompleteTask(ids[0], token: held[0], result: [])))
                 == .notHolder(ids[0], token: held[0]))
         store.register("w")
         #expect(store.claim("w", [], 3).map(\.attempt) == [2, 2, 1])
         #expect(
             store.task(RemoveWorker(worker: "w")) == .coordinated(.task(.removed("w", claims: 3))))
-        #expect(store.keyspace.task(ids[0])?.standing == .failed(.workerGone))
+        #expect(store.keyspace.task(ids[0])?.status == .failed(.workerGone))
         #expect(store.state(ids[2]) == .ready && store.keyspace.leases(limit: 9).isEmpty)
-        #expect(refusal(store.task(RemoveWorker(worker: "w"))) == .workerNotFound("w"))
+        #expect(rejection(store.task(RemoveWorker(worker: "w"))) == .workerNotFound("w"))
     }
 
     @Test func `a worker gets only what it has the labels for`() {
@@ -260,9 +260,9 @@ extension TimedStore {
         store.task(CompleteTask(id, token: store.claim()[0].token, result: []))
         #expect(
             store.task(AddTask(same)) == .coordinated(.task(.added(id, .completed, isNew: false))))
-        store.pass(3_600_000)
+        store.advance(3_600_000)
         #expect(store.state(id) == .completed)
-        store.pass(450_000)
+        store.advance(450_000)
         #expect(store.state(id) == .absent && store.add { $0.dedupe = "x\u{0}" } != id)
     }
 
@@ -277,7 +277,7 @@ extension TimedStore {
         }
         #expect(store.state(ids[0]) == .absent && store.state(ids[1]) == .cancelled)
         #expect(store.keyspace.taskCounts.finishedBytes == UInt64(Limits.finishedTaskBytes))
-        store.pass(2 * Limits.finishedTaskMilliseconds)
+        store.advance(2 * Limits.finishedTaskMilliseconds)
         #expect(store.keyspace.coordination.count == 0, "something is left over")
         #expect(store.keyspace.coordination.byteCount == 0 && store.deadlines.isEmpty)
     }
@@ -286,11 +286,11 @@ extension TimedStore {
         var store = TimedStore()
         for number in 0..<Limits.taskLanes { _ = store.add("kind\(number)") }
         #expect(
-            refusal(store.task(AddTask(NewTask(kind: "one more")))) == .tooManyLanes(Limits.taskLanes))
+            rejection(store.task(AddTask(NewTask(kind: "one more")))) == .tooManyLanes(Limits.taskLanes))
         #expect(store.add("kind7") != TaskID(0))
         var late = NewTask(kind: "kind7")
         late.start = .at(WallTime(milliseconds: store.now + Limits.queueMilliseconds + 1))
-        #expect(refusal(store.task(AddTask(late))) == .tooLate)
+        #expect(rejection(store.task(AddTask(late))) == .startTooLate)
         let all = store.keyspace.tasks(kind: "kind7", limit: 9)
         let none = store.keyspace.tasks(kind: "", limit: 9)
         #expect(all.tasks.count == 2 && all.last == nil && none.tasks.isEmpty)
@@ -320,16 +320,16 @@ extension TimedStore {
             AddTask(unsorted), AddTask(long), ClaimTasks(worker: "", kinds: [], maximum: 1),
             ClaimTasks(worker: "w", kinds: ["b", "b"], maximum: 1),
             ClaimTasks(worker: "w", kinds: [], maximum: 0),
-            ReportTaskProgress(TaskID(1), token: 2, [UInt8](repeating: 0, count: Limits.taskNoteBytes + 1)),
+            ReportTaskProgress(TaskID(1), token: 2, [UInt8](repeating: 0, count: Limits.taskReportBytes + 1)),
             RegisterWorker(worker: "w", timeToLive: 0, capacity: 6, labels: []),
             RegisterWorker(worker: "w", timeToLive: 5, capacity: 0, labels: []),
         ]
-        for (place, command) in (good + bad).enumerated() {
+        for (index, command) in (good + bad).enumerated() {
             var writer = ByteWriter()
             AnyAction(command).encode(into: &writer)
             var reader = ByteReader(writer.take())
             let read = try? CoordinationCommand(reading: &reader)
-            #expect(read == (place < good.count ? .act(AnyAction(command)) : nil), "\(command)")
+            #expect(read == (index < good.count ? .act(AnyAction(command)) : nil), "\(command)")
         }
         #expect(TaskID("t-12") == TaskID(12))
         for text in ["t-", "t-012", "12", "t-x", "t--1", "t-99999999999999999999"] {

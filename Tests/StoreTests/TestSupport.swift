@@ -4,15 +4,15 @@ import Primitives
 
 /// A seeded generator of random keys and numbers.
 struct TestRandom {
-    private var generator: SeededGenerator
-    init(seed: UInt64) { generator = SeededGenerator(seed: seed) }
+    private var generator: SeededRandom
+    init(seed: UInt64) { generator = SeededRandom(seed: seed) }
 
     mutating func below(_ bound: Int) -> Int { Int(generator.next(below: UInt64(bound))) }
 
     /// Returns a key from a set that is small enough for repeats, with common prefixes of several lengths.
     mutating func key() -> [UInt8] {
-        let folders = ["", "a/", "a/b/", "users/profile/0000", "zz", "\u{0}"]
-        var key = Array(folders[below(folders.count)].utf8)
+        let directories = ["", "a/", "a/b/", "users/profile/0000", "zz", "\u{0}"]
+        var key = Array(directories[below(directories.count)].utf8)
         for _ in 0...below(3) { key.append([0, 48, 49, 50, 47, 255][below(6)]) }
         return key
     }
@@ -76,11 +76,11 @@ extension Keyspace {
         _ bytes: [UInt8], inChunksOf size: Int = .max, limits: Limits = Limits()
     ) throws(CheckpointError) -> Keyspace {
         var reader = CheckpointReader(limits: limits)
-        var place = 0
-        while place < bytes.count {
-            let end = min(bytes.count, place + min(size, bytes.count))
-            try reader.receive(Array(bytes[place..<end]))
-            place = end
+        var index = 0
+        while index < bytes.count {
+            let end = min(bytes.count, index + min(size, bytes.count))
+            try reader.receive(Array(bytes[index..<end]))
+            index = end
         }
         return try reader.finish()
     }

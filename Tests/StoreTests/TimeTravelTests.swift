@@ -220,15 +220,15 @@ private struct Times {
         var keyspace = Keyspace()
         let before = keyspace.historyBounds
         let outcome = set(&keyspace) { $0.maximumRevisions = 5000 }
-        #expect(outcome == .refused(.coordination(.historyBounds(minimum: 10_000, maximum: 5000))))
+        #expect(outcome == .rejected(.coordination(.historyBounds(minimum: 10_000, maximum: 5000))))
         #expect(keyspace.historyBounds == before)
     }
 
     @Test func `a command out of bounds is malformed`() {
         var keyspace = Keyspace()
-        #expect(set(&keyspace) { $0.maximumRevisions = 0 } == .refused(.malformedCommand))
-        #expect(set(&keyspace) { $0.maximumAge = -1 } == .refused(.malformedCommand))
-        #expect(set(&keyspace) { $0.maximumBytes = 5 } == .refused(.malformedCommand))
+        #expect(set(&keyspace) { $0.maximumRevisions = 0 } == .rejected(.malformedCommand))
+        #expect(set(&keyspace) { $0.maximumAge = -1 } == .rejected(.malformedCommand))
+        #expect(set(&keyspace) { $0.maximumBytes = 5 } == .rejected(.malformedCommand))
         #expect(keyspace.historyBounds == HistoryBounds(Limits()))
     }
 }

@@ -21,7 +21,7 @@ struct TimedStore {
     /// The logged messages that were consumed or expired.
     var ended: [(number: UInt64, wasTaken: Bool)] = []
     /// The recorded state transitions.
-    var steps: [CoordinationStep] = []
+    var steps: [CoordinationTransition] = []
     private var lastRequest: UInt64 = 0
 
     mutating func nextRequest() -> RequestID {
@@ -38,17 +38,17 @@ struct TimedStore {
             requestID: id ?? nextRequest(), time: WallTime(milliseconds: now + clockOffset),
             operation: operation)
         let outcome = keyspace.apply(command, index: keyspace.appliedIndex.next, term: Term(1))
-        #expect(Self.isKept(outcome), "the binary form of \(outcome) says something else")
-        for news in keyspace.takeNews() {
-            switch news {
+        #expect(Self.survivesEncoding(outcome), "the binary form of \(outcome) says something else")
+        for event in keyspace.takeNotifications() {
+            switch event {
             case .armed(let number, let milliseconds): deadlines[number] = now + milliseconds
-            case .dated: break
+            case .deadline: break
             case .disarmed(let number): deadlines[number] = nil
             case .settled(let request, let outcome):
-                #expect(Self.isKept(.coordinated(outcome)))
+                #expect(Self.survivesEncoding(.coordinated(outcome)))
                 settled[request] = outcome
             case .changed(let row): changed.append(row)
-            case .stepped(let step): steps.append(step)
+            case .transitioned(let step): steps.append(step)
             case .announced(let request, let said): announced.append((request, said))
             case .messageEnded(let number, let wasTaken): ended.append((number, wasTaken))
             }
@@ -57,7 +57,7 @@ struct TimedStore {
     }
 
     /// Returns whether an outcome survives an encoding round trip.
-    private static func isKept(_ outcome: Outcome) -> Bool {
+    private static func survivesEncoding(_ outcome: Outcome) -> Bool {
         var writer = ByteWriter()
         outcome.encode(into: &writer)
         var reader = ByteReader(writer.take())
@@ -76,7 +76,7 @@ struct TimedStore {
     var nextDeadline: Int64? { deadlines.values.min() }
 
     /// Advances the clock and fires the expired timers in order, one per command.
-    mutating func pass(_ milliseconds: Int64) {
+    mutating func advance(_ milliseconds: Int64) {
         let end = now + milliseconds
         while let next = nextDeadline, next <= end {
             now = max(now, next)
@@ -97,7 +97,7 @@ struct TimedStore {
     }
 
     mutating func enqueue(_ queue: String, _ message: NewMessage) -> MessageID? {
-        self.queue(.enqueue(queue, message)).given(EnqueuedMessage.self)?.id
+        self.queue(.enqueue(queue, message)).output(EnqueuedMessage.self)?.id
     }
 
     mutating func enqueue(_ queue: String, _ text: String, priority: UInt8 = 0) {
@@ -108,7 +108,7 @@ struct TimedStore {
         _ queue: String, _ maximum: Int = 1, visibility: Int64? = nil, id: RequestID? = nil
     ) -> [ReceivedMessage] {
         let action = AnyAction.receive(queue, maximum: maximum, visibility: visibility, consumer: "test")
-        return self.queue(action, id: id).given(ReceivedMessages.self)?.items ?? []
+        return self.queue(action, id: id).output(ReceivedMessages.self)?.items ?? []
     }
 
     /// Formats a queue's counts as `ready/in flight/delayed`.

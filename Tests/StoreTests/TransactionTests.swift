@@ -87,7 +87,7 @@ extension Transaction.Step {
         let before = keyspace.digest
         #expect(
             keyspace.apply(.transaction(Transaction(conditions: conditions, then: [.put("a", "2")])))
-                == .refused(.transaction(.conditionsFailed(failed))))
+                == .rejected(.transaction(.conditionsFailed(failed))))
         #expect(keyspace.revision == Revision(4) && keyspace.text(.only(bytes("a"))) == "a=1")
         #expect(keyspace.digest != before, "the entry counts as applied")
         let other = keyspace.apply(
@@ -127,7 +127,7 @@ extension Transaction.Step {
         func overlap(_ then: [Transaction.Step], _ otherwise: [Transaction.Step]? = nil) -> String? {
             let outcome = keyspace.apply(
                 .transaction(Transaction(conditions: [], then: then, otherwise: otherwise)))
-            guard case .refused(.transaction(.overlap(let key))) = outcome else { return nil }
+            guard case .rejected(.transaction(.overlap(let key))) = outcome else { return nil }
             return string(key)
         }
         func nested(_ then: [Transaction.Step], _ otherwise: [Transaction.Step]? = nil) -> Transaction.Step {
@@ -152,11 +152,11 @@ extension Transaction.Step {
             Transaction(then: [.get("a"), .increment(key: bytes("most"), by: 1)]))
         #expect(
             keyspace.apply(.transaction(Transaction(then: [.put("a", "1"), inner])))
-                == .refused(.transaction(.step(at: [1, 1], .overflow))))
+                == .rejected(.transaction(.step(at: [1, 1], .overflow))))
         #expect(
             keyspace.apply(
                 .transaction(Transaction(then: [.put("a", "1"), .increment(key: bytes("text"), by: 1)])))
-                == .refused(.transaction(.step(at: [1], .notAnInteger))))
+                == .rejected(.transaction(.step(at: [1], .notAnInteger))))
         #expect(keyspace.text() == "most=\(Int64.max) text=x" && keyspace.revision == Revision(3))
     }
 
@@ -167,11 +167,13 @@ extension Transaction.Step {
             keyspace.apply(.put(key: bytes(key), value: value, guard: nil, returnPrevious: false))
         }
         let all: [Transaction.Step] = [.get("a"), .get("b"), .put("d", ""), .get("c")]
-        #expect(keyspace.apply(.transaction(Transaction(then: all))) == .refused(.transaction(.tooMuchRead)))
+        #expect(
+            keyspace.apply(.transaction(Transaction(then: all)))
+                == .rejected(.transaction(.readLimitExceeded)))
         #expect(keyspace.count == 3)
         #expect(
             keyspace.evaluate(Transaction(then: [.list(.all, limit: 5)]))
-                == .refused(.transaction(.tooMuchRead)))
+                == .rejected(.transaction(.readLimitExceeded)))
         let two = keyspace.evaluate(Transaction(then: [.list(.all, limit: 2)]))
         guard case .items(let items, let more)? = Self.done(two)?.results.first else {
             Issue.record("\(two)")
@@ -224,7 +226,7 @@ extension Transaction.Step {
         }
 
         /// Applies the selected steps and returns the results of the reads.
-        mutating func carryOut(_ steps: [Transaction.Step]) -> [String] {
+        mutating func apply(_ steps: [Transaction.Step]) -> [String] {
             let before = self
             var read: [String] = []
             var isChanged = false
@@ -317,16 +319,16 @@ extension Transaction.Step {
             switch outcome {
             case .transaction(let result, let revision):
                 #expect(result.succeeded == transaction.conditions.allSatisfy(model.holds))
-                #expect(Self.read(result) == model.carryOut(model.chosen(transaction)), "\(transaction)")
+                #expect(Self.read(result) == model.apply(model.chosen(transaction)), "\(transaction)")
                 #expect(revision.rawValue == model.revision)
                 done += 1
-            case .refused(.transaction(.conditionsFailed(let failed))):
+            case .rejected(.transaction(.conditionsFailed(let failed))):
                 #expect(transaction.otherwise == nil)
                 #expect(
                     failed.map(\.index)
                         == transaction.conditions.indices.filter { !model.holds(transaction.conditions[$0]) })
                 refused += 1
-            case .refused(.transaction(.overlap)): overlapping += 1
+            case .rejected(.transaction(.overlap)): overlapping += 1
             default: Issue.record("\(outcome)")
             }
             #expect(keyspace.revision.rawValue == model.revision && keyspace.count == model.items.count)

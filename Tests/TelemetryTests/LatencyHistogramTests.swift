@@ -12,7 +12,7 @@ import Testing
 
     @Test(arguments: 0..<6 as Range<UInt64>)
     func `quantiles are at most 1.6 % above the exact ones and never below`(seed: UInt64) {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededRandom(seed: seed)
         var histogram = LatencyHistogram()
         var numbers: [UInt64] = []
         for _ in 0..<5000 {
@@ -59,12 +59,12 @@ import Testing
     }
 
     @Test func `a merged histogram is that of all numbers`() {
-        var generator = SeededGenerator(seed: 1)
+        var generator = SeededRandom(seed: 1)
         var (a, b, all) = (LatencyHistogram(), LatencyHistogram(), LatencyHistogram())
-        for place in 0..<1000 {
+        for index in 0..<1000 {
             let number = generator.next(below: 1 << 40)
             all.record(number)
-            if place % 3 == 0 { a.record(number) } else { b.record(number) }
+            if index % 3 == 0 { a.record(number) } else { b.record(number) }
         }
         a.merge(b)
         #expect(a == all)

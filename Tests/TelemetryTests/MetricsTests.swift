@@ -98,7 +98,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         var metrics = Metrics()
         let family = metrics.family("x", .counter, help: "", labels: ["l"])
         let a = metrics.counter(in: family, ["a"])
-        for place in 0..<100 { metrics.increment(metrics.counter(in: family, ["\(place)"])) }
+        for index in 0..<100 { metrics.increment(metrics.counter(in: family, ["\(index)"])) }
         metrics.increment(a, by: 5)
         #expect(metrics.counter(in: family, ["a"]) == a)
         #expect(metrics.value(of: a) == 5)
@@ -107,8 +107,8 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
     @Test func `labels beyond the limit are counted together`() {
         var metrics = Metrics()
         let family = metrics.family("x", .counter, help: "", labels: ["l"])
-        for place in 0..<(2 * Metrics.seriesLimit) {
-            metrics.increment(metrics.counter(in: family, ["\(place)"]))
+        for index in 0..<(2 * Metrics.seriesLimit) {
+            metrics.increment(metrics.counter(in: family, ["\(index)"]))
         }
         let lines = text(metrics, .prometheus).split(separator: "\n")
         #expect(lines.count == Metrics.seriesLimit + 2)

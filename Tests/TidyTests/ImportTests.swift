@@ -124,13 +124,15 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // File system access, and a thread that blocks on it.
     "NodeRuntime": [
         "Glibc": [
-            "PosixDisk.swift", "UntouchedDisk.swift", "Sleep.swift", "SecretFiles.swift", "ClusterKeys.swift",
-            "AuditFile.swift", "BackupInput.swift", "BackupPlace.swift", "S3Credentials.swift",
+            "PosixDisk.swift", "ReadOnlyDisk.swift", "CurrentThread+Sleep.swift", "SecretReloader.swift",
+            "ClusterKeys.swift",
+            "AuditFile.swift", "BackupInput.swift", "BackupDestination.swift", "S3Credentials.swift",
         ],
         // Authorization runs on the node's thread, using data that another thread has read.
         "Synchronization": [
-            "Gate.swift", "SecretFiles.swift", "AuditFile.swift", "DiskSlowness.swift", "DigestJob.swift",
-            "Discovery.swift", "Bucket.swift", "PeerKeyring.swift",
+            "ConnectionAdmission.swift", "SecretReloader.swift", "AuditFile.swift", "InjectedDiskDelay.swift",
+            "DigestJob.swift",
+            "Discovery.swift", "S3Bucket.swift", "PeerKeyring.swift",
         ],
         // Used for S3 backups. Peer traffic goes through PeerTransport, which is given the credentials.
         "Curl": [
@@ -142,7 +144,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // Reads the process environment.
     "Curl": ["Glibc": ["ClientFiles.swift"]],
     // One system call per readable or writable socket; a wrapper would add nothing.
-    "HTTPServer": ["Glibc": ["Sockets.swift", "Acceptor.swift"]],
+    "HTTPServer": ["Glibc": ["HTTPServer+Sockets.swift", "Acceptor.swift"]],
     // The sink: a thread writes lines to standard error.
     "Telemetry": ["Glibc": ["LogHandler.swift"], "Synchronization": ["LogHandler.swift"]],
 ]
@@ -165,16 +167,18 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
     ]
 
     private static let imports: [Import] = Repository.sources.filter(\.isSwift).flatMap { file in
-        file.lines.enumerated().compactMap { place, line in
+        file.lines.enumerated().compactMap { index, line in
             guard line.contains("import ") else { return nil }
-            var words = line.code.split(separator: " ").map(String.init)
-            while let first = words.first, modifiers.contains(first) || first.hasPrefix("@") {
-                words.removeFirst()
+            var arguments = line.code.split(separator: " ").map(String.init)
+            while let first = arguments.first, modifiers.contains(first) || first.hasPrefix("@") {
+                arguments.removeFirst()
             }
-            guard line.indentation == 0, words.count > 1, words[0] == "import" else { return nil }
-            if kinds.contains(words[1]) { words.remove(at: 1) }
-            guard words.count > 1, let module = words[1].split(separator: ".").first else { return nil }
-            return Import(file: file, line: place + 1, module: String(module))
+            guard line.indentation == 0, arguments.count > 1, arguments[0] == "import" else { return nil }
+            if kinds.contains(arguments[1]) { arguments.remove(at: 1) }
+            guard arguments.count > 1, let module = arguments[1].split(separator: ".").first else {
+                return nil
+            }
+            return Import(file: file, line: index + 1, module: String(module))
         }
     }
 
@@ -239,8 +243,8 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         for declaration in Self.calls(
             in: manifest, of: [" target(", " program(", ".systemLibrary("])
         where !declaration.contains("_ folder") {
-            let folder = try #require(Self.strings(in: declaration).first)
-            let name = folder.split(separator: "/").last.map(String.init) ?? folder
+            let directory = try #require(Self.strings(in: declaration).first)
+            let name = directory.split(separator: "/").last.map(String.init) ?? directory
             seen.insert(name)
             #expect(Set(Self.dependencies(of: declaration)) == Set(table[name]?.own ?? []), "target \(name)")
         }

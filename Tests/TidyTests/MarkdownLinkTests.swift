@@ -71,8 +71,8 @@ extension SourceFile {
     private var anchors: [String] {
         proseLines.filter { $0.text.hasPrefix("#") }.map { line in
             let title = line.text.drop { $0 == "#" }.unindented.lowercased()
-            let kept = title.filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
-            return String(kept.map { $0 == " " ? "-" : $0 })
+            let retained = title.filter { $0.isLetter || $0.isNumber || " -_".contains($0) }
+            return String(retained.map { $0 == " " ? "-" : $0 })
         }
     }
 

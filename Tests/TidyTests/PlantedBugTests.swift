@@ -6,7 +6,7 @@ import Testing
     /// Whether a line has no call of `isPlanted`, or only one, as the first condition of an `if` statement.
     private static func conforms(_ line: some StringProtocol) -> Bool {
         let code = line.code.unindented
-        let uses = code.words.count { $0 == "isPlanted" }
+        let uses = code.arguments.count { $0 == "isPlanted" }
         if uses == 0 || code.hasPrefix("public func isPlanted(") { return true }
         guard uses == 1, code.hasPrefix("if isPlanted(") else { return false }
         let rest = String(code.drop { $0 != ")" })

@@ -14,11 +14,11 @@ import Testing
 
     @Test func `every variable that is not an option of a node is listed as known`() throws {
         let table = try #require(Self.swift.first { $0.name == "KnownVariables.swift" })
-        let known = Set(Self.variables(in: table))
-        #expect(known.contains("PARLEY_ENDPOINTS"))
+        let existing = Set(Self.variables(in: table))
+        #expect(existing.contains("PARLEY_ENDPOINTS"))
         expectNone(
             Self.swift.filter { $0.target != "parley" }.flatMap { file in
-                Self.variables(in: file).filter { !known.contains($0) }.map {
+                Self.variables(in: file).filter { !existing.contains($0) }.map {
                     "\(file.path): add \($0) to \(table.name)"
                 }
             })

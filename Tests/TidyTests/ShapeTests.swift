@@ -16,8 +16,8 @@ import Testing
     /// Returns a message for each line of these files that the closure flags.
     private static func find(in files: [SourceFile], _ what: (Substring) -> String?) -> [String] {
         files.flatMap { file in
-            file.lines.enumerated().compactMap { place, line in
-                what(line).map { "\(file.path):\(place + 1): \($0)" }
+            file.lines.enumerated().compactMap { index, line in
+                what(line).map { "\(file.path):\(index + 1): \($0)" }
             }
         }
     }
@@ -62,7 +62,7 @@ import Testing
             for function in Function.all(in: file) where function.count > 100 {
                 let name = "\(file.path) \(function.name)"
                 found.insert(name)
-                guard let known = Self.longFunctions[name], function.count <= known.lines else {
+                guard let existing = Self.longFunctions[name], function.count <= existing.lines else {
                     violations.append(
                         "\(file.path):\(function.line): \(function.name) has \(function.count) lines")
                     continue
@@ -107,14 +107,14 @@ import Testing
         let marks: Set<String> = ["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"]
         expectNone(
             Self.find(in: Self.everything.filter { !$0.path.hasPrefix("openapi") }) { line in
-                marks.contains { line.contains($0) } ? line.words.first(where: marks.contains) : nil
+                marks.contains { line.contains($0) } ? line.arguments.first(where: marks.contains) : nil
             })
         expectNone(
             Self.find(in: Self.swift) { line in
                 guard line.contains("fatalError") else { return nil }
-                let call = line.filter { $0 != " " }.lowercased()
+                let request = line.filter { $0 != " " }.lowercased()
                 let stubs = ["fatalerror(\"notimplemented", "fatalerror(\"unimplemented", "fatalerror()"]
-                return stubs.contains { call.contains($0) } ? "a stub" : nil
+                return stubs.contains { request.contains($0) } ? "a stub" : nil
             })
     }
 
@@ -128,13 +128,13 @@ import Testing
         var violations: [String] = []
         for file in Self.swift {
             let lines = file.lines
-            for (place, line) in lines.enumerated() where line.contains(mark) && line.code.contains(mark) {
+            for (index, line) in lines.enumerated() where line.contains(mark) && line.code.contains(mark) {
                 // Consecutive uses share the first one's comment.
-                var first = place
+                var first = index
                 while first > 0, lines[first - 1].code.contains(mark) { first -= 1 }
                 let isExplained =
                     line.contains("//") || (first > 0 && lines[first - 1].unindented.hasPrefix("//"))
-                if !isExplained { violations.append("\(file.path):\(place + 1): \(mark) without a reason") }
+                if !isExplained { violations.append("\(file.path):\(index + 1): \(mark) without a reason") }
             }
         }
         expectNone(violations)
@@ -154,10 +154,10 @@ import Testing
     }
 
     @Test func `no text names a folder of somebody's machine`() {
-        let folders = ["/wo" + "rk/", "/home" + "/", "/Users" + "/", "/root" + "/"]
+        let directories = ["/wo" + "rk/", "/home" + "/", "/Users" + "/", "/root" + "/"]
         expectNone(
             Self.find(in: Self.everything) { line in
-                folders.first { line.contains($0) }.map { "'\($0)'" }
+                directories.first { line.contains($0) }.map { "'\($0)'" }
             })
         expectNone(
             Self.find(in: Repository.sources) { line in
@@ -216,19 +216,21 @@ private struct Function {
     /// Finds functions and initializers by the indentation that the formatter gives them.
     static func all(in file: SourceFile) -> [Function] {
         let lines = file.lines
-        return lines.indices.compactMap { place in
-            guard let name = name(in: lines[place]) else { return nil }
-            return Function(name: name, line: place + 1, count: end(from: place, in: lines) - place + 1)
+        return lines.indices.compactMap { index in
+            guard let name = name(in: lines[index]) else { return nil }
+            return Function(name: name, line: index + 1, count: end(from: index, in: lines) - index + 1)
         }
     }
 
     private static func name(in line: Substring) -> String? {
         guard line.contains("func ") || line.contains("init") else { return nil }
-        let words = line.code.words
-        if let place = words.firstIndex(of: "func"), place + 1 < words.count, line.code.contains("func ") {
-            return words[place + 1]
+        let arguments = line.code.arguments
+        if let index = arguments.firstIndex(of: "func"), index + 1 < arguments.count,
+            line.code.contains("func ")
+        {
+            return arguments[index + 1]
         }
-        let start = words.first {
+        let start = arguments.first {
             !["public", "private", "fileprivate", "package", "convenience", "required"].contains($0)
         }
         guard let start, ["init", "deinit"].contains(start) else { return nil }
@@ -239,13 +241,13 @@ private struct Function {
     private static func end(from start: Int, in lines: [Substring]) -> Int {
         let indentation = lines[start].indentation
         var last = start
-        for place in (start + 1)..<max(lines.count, start + 1) {
-            let line = lines[place]
+        for index in (start + 1)..<max(lines.count, start + 1) {
+            let line = lines[index]
             if line.isEmpty || line.indentation > indentation { continue }
             // On the same level: the end of the signature, the end of the body, or the next declaration.
             guard line.indentation == indentation, let first = line.unindented.first, ")}{".contains(first)
             else { break }
-            last = place
+            last = index
             if first == "}" { break }
         }
         return last

@@ -30,17 +30,17 @@ enum Repository {
     static let targets = list("Sources").filter { $0 != "Manual" }.flatMap { list("Sources/\($0)") }.sorted()
 
     /// Every text file below a directory, sorted by path. Images are skipped.
-    static func files(under folder: String) -> [SourceFile] {
-        list(folder).filter { !$0.hasSuffix(".png") }.flatMap { name -> [SourceFile] in
-            let path = "\(folder)/\(name)"
+    static func files(under directory: String) -> [SourceFile] {
+        list(directory).filter { !$0.hasSuffix(".png") }.flatMap { name -> [SourceFile] in
+            let path = "\(directory)/\(name)"
             if let text = read(path) { return [SourceFile(path: path, text: text)] }
             return files(under: path)
         }
     }
 
     /// Returns the sorted names in a directory, without hidden ones.
-    static func list(_ folder: String) -> [String] {
-        guard let stream = opendir("\(root)/\(folder)") else { return [] }
+    static func list(_ directory: String) -> [String] {
+        guard let stream = opendir("\(root)/\(directory)") else { return [] }
         defer { closedir(stream) }
         var names: [String] = []
         while let entry = readdir(stream) {
@@ -100,7 +100,7 @@ extension StringProtocol {
     }
 
     /// The words made of letters, digits and underscores.
-    var words: [String] {
+    var arguments: [String] {
         let parts: [SubSequence] = split { !($0.isLetter || $0.isNumber || $0 == "_") }
         return parts.map { String($0) }
     }

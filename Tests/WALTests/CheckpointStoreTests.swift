@@ -5,7 +5,7 @@ import Testing
 import WAL
 
 @Suite struct CheckpointStoreTests {
-    static let folder = "/data/checkpoints"
+    static let directory = "/data/checkpoints"
 
     private func position(_ number: Int, term: Int = 1) -> LogPosition {
         LogPosition(index: index(number), term: Term(UInt64(term)))
@@ -38,8 +38,8 @@ import WAL
     }
 
     @Test func `checkpoints are listed newest first, read in ranges, and the last two stay`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: [Self.folder])
-        let store = CheckpointStore(disk: disk, directory: Self.folder)
+        let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
+        let store = CheckpointStore(disk: disk, directory: Self.directory)
         for number in [10, 200, 30] { try save(number, in: store) }
         #expect(try store.list().map(\.position) == [position(200), position(30), position(10)])
         let open = try store.read(position(10))
@@ -55,25 +55,25 @@ import WAL
     }
 
     @Test func `an unfinished one is never listed, and goes at the next start`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: [Self.folder])
-        let store = CheckpointStore(disk: disk, directory: Self.folder)
-        var own = try store.write(position(5), from: .own)
+        let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
+        let store = CheckpointStore(disk: disk, directory: Self.directory)
+        var localID = try store.write(position(5), from: .own)
         var fetched = try store.write(position(5), from: .fetched)
-        try own.append([1, 2, 3])
+        try localID.append([1, 2, 3])
         try fetched.append(bytes(5))
         #expect(try store.list().isEmpty)
-        try own.abandon()
+        try localID.abandon()
         #expect(disk.paths(ending: ".tmp").count == 1)
         try store.removeLeftovers()
         #expect(disk.paths(ending: ".tmp").isEmpty)
-        disk.put(Self.folder + "/lost+found", [])
-        disk.put(Self.folder + "/zzzzzzzzzzzzzzzz-0000000000000001.checkpoint", [])
+        disk.put(Self.directory + "/lost+found", [])
+        disk.put(Self.directory + "/zzzzzzzzzzzzzzzz-0000000000000001.checkpoint", [])
         #expect(try store.list().isEmpty)
     }
 
     @Test func `a writer that failed once never becomes a checkpoint`() throws {
-        let disk = SimulatedDisk(seed: 1, folders: [Self.folder])
-        let store = CheckpointStore(disk: disk, directory: Self.folder)
+        let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
+        let store = CheckpointStore(disk: disk, directory: Self.directory)
         var writer = try store.write(position(7), from: .own)
         try writer.append(bytes(7))
         disk.inject(.syncErrorKept)
@@ -88,9 +88,9 @@ import WAL
     @Test func `a crash at any operation leaves whole checkpoints only, and the finished ones`() throws {
         for operation in 0..<60 {
             for seed in 0..<UInt64(4) {
-                let disk = SimulatedDisk(seed: seed, folders: [Self.folder])
+                let disk = SimulatedDisk(seed: seed, directories: [Self.directory])
                 disk.die(after: operation)
-                let store = CheckpointStore(disk: disk, directory: Self.folder)
+                let store = CheckpointStore(disk: disk, directory: Self.directory)
                 var finished = 0
                 do {
                     for number in 1...5 {
@@ -102,7 +102,7 @@ import WAL
                     guard disk.isDead else { throw error }
                 }
                 let next = CheckpointStore(
-                    disk: disk.afterCrash(seed: UInt64(operation) << 8 | seed), directory: Self.folder)
+                    disk: disk.afterCrash(seed: UInt64(operation) << 8 | seed), directory: Self.directory)
                 try next.removeLeftovers()
                 let found = try next.list()
                 if finished > 0 { #expect(found.contains { $0.position >= position(finished) }) }

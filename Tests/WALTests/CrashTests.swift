@@ -63,7 +63,7 @@ import WAL
             var tracker = Tracker()
             #expect(throws: WALError.self) { try run(disk, &tracker) }
             // The process is killed, and the power fails after the next process has read the log.
-            var random = SeededGenerator(seed: 1)
+            var random = SeededRandom(seed: 1)
             disk.crash(using: &random, power: false)
             let first = try openLog(disk)
             guard tracker.expect(first, "operation \(operation)") else { return }
@@ -155,7 +155,7 @@ import WAL
 
     @Test func `the making of a log can be interrupted anywhere`() throws {
         for operation in 0..<40 {
-            let disk = SimulatedDisk(seed: UInt64(operation), folders: [directory])
+            let disk = SimulatedDisk(seed: UInt64(operation), directories: [directory])
             disk.die(after: operation)
             do {
                 try WriteAheadLog.create(disk: disk, directory: directory, identity: identity, limits: small)
@@ -175,7 +175,7 @@ import WAL
 
     @Test(arguments: 0..<16 as Range<UInt64>)
     func `random histories with crashes agree with the model`(_ seed: UInt64) throws {
-        var random = SeededGenerator(seed: seed &* 7919)
+        var random = SeededRandom(seed: seed &* 7919)
         let disk = try makeDisk()
         disk.garblesSectors = seed % 2 == 0
         var tracker = Tracker()
@@ -198,8 +198,7 @@ import WAL
         }
     }
 
-    private static func randomStep(_ random: inout SeededGenerator, _ term: inout Int, _ model: Model) -> Step
-    {
+    private static func randomStep(_ random: inout SeededRandom, _ term: inout Int, _ model: Model) -> Step {
         let last = Int(model.last.index.rawValue)
         let commit = Int(model.hardState.commit.rawValue)
         switch random.next(below: 20) {

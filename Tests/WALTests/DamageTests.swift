@@ -41,12 +41,12 @@ import WAL
                 let disk = disk.copy()
                 var wal = try openLog(disk)
                 let next = Int(wal.terms.lastIndex.rawValue) + 1
-                let kept = try contents(wal)
-                #expect(kept == Array((entries(1...3) + entries(4...5, bytes: 100)).prefix(next - 1)))
+                let retained = try contents(wal)
+                #expect(retained == Array((entries(1...3) + entries(4...5, bytes: 100)).prefix(next - 1)))
                 try wal.append(entries: [entry(next, term: 7)])
                 try wal.sync()
                 let again = try openLog(disk)
-                #expect(try contents(again) == kept + [entry(next, term: 7)])
+                #expect(try contents(again) == retained + [entry(next, term: 7)])
             } catch let error as WALError {
                 guard case .corrupt(Self.path, 0, _) = error else { throw error }
                 #expect(length < 512)
@@ -102,9 +102,9 @@ import WAL
             try wal.sync()
         }
         let bytes = disk.contents(Self.path) ?? []
-        for place in stride(from: 512, to: 3 * 512 + 900, by: 97) {
+        for position in stride(from: 512, to: 3 * 512 + 900, by: 97) {
             var damaged = bytes
-            damaged[place] ^= 0x10
+            damaged[position] ^= 0x10
             disk.put(Self.path, damaged)
             do {
                 let found = try recover(disk)
@@ -128,7 +128,7 @@ import WAL
             throws: WALError.corrupt(
                 file: directory + "/0000000000000002.log", offset: 0, reason: "the segment is missing")
         ) { try recover(broken) }
-        let empty = SimulatedDisk(seed: 1, folders: [directory])
+        let empty = SimulatedDisk(seed: 1, directories: [directory])
         #expect(throws: WALError.absent(directory: directory)) { try recover(empty) }
         #expect(throws: WALError.alreadyExists(directory: directory)) {
             try WriteAheadLog.create(disk: disk, directory: directory, identity: identity, limits: small)
@@ -200,12 +200,12 @@ import WAL
         #expect(throws: WALError.self) { try wal.sync() }
         #expect(throws: WALError.unusable) { try wal.sync() }
         #expect(throws: WALError.unusable) { try wal.append(entries: [entry(7)]) }
-        #expect(throws: WALError.unusable) { try wal.cut(below: index(2)) }
+        #expect(throws: WALError.unusable) { try wal.compact(below: index(2)) }
         #expect(throws: WALError.unusable) { try wal.prepareSpare() }
         #expect(throws: WALError.unusable) { try wal.reset(to: LogPosition(index: index(9), term: Term(1))) }
         #expect(throws: WALError.unusable) { try wal.entries(from: index(1), to: index(2)) }
         // The next process sees the entry in the page cache, although it is not on the disk.
-        var random = SeededGenerator(seed: 1)
+        var random = SeededRandom(seed: 1)
         disk.crash(using: &random, power: false)
         let next = try openLog(disk)
         #expect(next.terms.lastIndex == index(5))

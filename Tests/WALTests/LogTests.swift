@@ -91,7 +91,7 @@ import WAL
             try wal.sync()
         }
         let before = disk.paths(ending: ".log").count
-        try wal.cut(below: index(30))
+        try wal.compact(below: index(30))
         #expect(wal.terms.firstIndex <= index(30) && wal.terms.firstIndex > index(20))
         #expect(disk.paths(ending: ".log").count < before)
         #expect(disk.paths(ending: ".spare").count == 2)
@@ -119,7 +119,7 @@ import WAL
         try wal.sync()
         try wal.append(entries: [entry(5, bytes: 3000)])
         try wal.sync()
-        try wal.cut(below: index(6))
+        try wal.compact(below: index(6))
         #expect(wal.terms.base.index == index(4))
         let again = try openLog(disk)
         #expect(try contents(again) == [entry(5, bytes: 3000)])
@@ -148,12 +148,12 @@ import WAL
         var wal = try openLog(disk)
         let three = Configuration(voters: [1, 2, 3].map { NodeID($0) })
         let four = Configuration(voters: [1, 2, 3].map { NodeID($0) }, learners: [NodeID(4)])
-        func placed(_ number: Int, _ value: Configuration, term: Int = 1) -> Entry {
+        func indexed(_ number: Int, _ value: Configuration, term: Int = 1) -> Entry {
             Entry(
                 index: index(number), term: Term(UInt64(term)), kind: .configuration, payload: value.encode())
         }
-        try wal.append(entries: [placed(1, three), entry(2), placed(3, four), entry(4)])
-        try wal.append(entries: [entry(3, term: 2), placed(4, three, term: 2)])
+        try wal.append(entries: [indexed(1, three), entry(2), indexed(3, four), entry(4)])
+        try wal.append(entries: [entry(3, term: 2), indexed(4, three, term: 2)])
         try wal.sync()
         let recovered = try WriteAheadLog.recover(
             disk: disk, directory: directory, identity: identity, limits: small)
@@ -177,7 +177,7 @@ import WAL
             for number in 1...30 { try wal.append(entries: [entry(number, bytes: 900)]) }
             try wal.sync()
             while try wal.prepareSpare() {}
-            try wal.cut(below: index(20))
+            try wal.compact(below: index(20))
             try wal.reset(to: LogPosition(index: index(50), term: Term(1)))
             _ = try wal.prepareSpare()
             // Unoptimised tests fail to destroy values from optimised modules, so close explicitly.

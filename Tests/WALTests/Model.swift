@@ -5,7 +5,7 @@ import Testing
 import WAL
 
 let directory = "/data/log"
-let identity = FolderIdentity(
+let identity = DirectoryIdentity(
     cluster: ClusterID(0xc0ffee), node: NodeID(3), nodeName: "n3", group: .first, salt: 0x5eed_5a17)
 let small = Limits(segmentBytes: 4096, spareSliceBytes: 2048, markSpacing: 700, readBytes: 1024)
 
@@ -22,7 +22,7 @@ func entries(_ range: ClosedRange<Int>, term: Int = 1, bytes: Int = 20) -> [Entr
 
 /// An empty log on a new disk.
 func makeDisk(limits: Limits = small) throws -> SimulatedDisk {
-    let disk = SimulatedDisk(seed: 1, folders: [directory])
+    let disk = SimulatedDisk(seed: 1, directories: [directory])
     try WriteAheadLog.create(disk: disk, directory: directory, identity: identity, limits: limits)
     return disk
 }
@@ -103,7 +103,7 @@ struct Tracker {
             possible = [current]
         case .cut(let index):
             cut = max(cut, index)
-            try wal.cut(below: index)
+            try wal.compact(below: index)
             possible = [current]
         case .reset(let position):
             var next = Model(base: position, hardState: current.hardState)
@@ -148,7 +148,7 @@ func reopen(_ disk: SimulatedDisk, limits: Limits = small, crashing seed: UInt64
             return try openLog(disk, limits: limits)
         } catch {
             guard disk.isDead else { throw error }
-            var random = SeededGenerator(seed: seed &+ UInt64(operation))
+            var random = SeededRandom(seed: seed &+ UInt64(operation))
             disk.crash(using: &random, power: true)
         }
     }

@@ -21,31 +21,31 @@ private struct Client {
     var reportsDrain = false
     var isGone = false
     /// Everything up to this revision was received, or precedes the start.
-    var told: UInt64
+    var receivedUpTo: UInt64
     /// The events of the next revision that each range has received so far.
-    var inside: [[Fact]]
+    var inside: [[ExpectedEvent]]
     var wasSnapshot: [String: String]?
     var isInside = false
 
-    var parts: [WatchPart] { request.filter.parts }
+    var parts: [WatchRange] { request.filter.parts }
 
     /// Verifies one line.
-    mutating func judge(_ line: JSONValue, _ account: Account) {
+    mutating func verify(_ line: JSONValue, _ reference: ReferenceLog) {
         if let bookmark = line["bookmark"]?.unsigned {
             #expect(!isInside, "a bookmark within a revision")
             if let items = wasSnapshot {
                 #expect(line["snapshot_end"]?.bool == true)
-                let wanted = parts.map { account.items($0.range, at: bookmark) }.reduce(into: [:]) {
+                let wanted = parts.map { reference.items($0.range, at: bookmark) }.reduce(into: [:]) {
                     $0.merge($1) { first, _ in first }
                 }
                 #expect(items == wanted)
                 wasSnapshot = nil
-                told = bookmark
+                receivedUpTo = bookmark
                 return
             }
-            #expect(bookmark >= told, "the bookmark \(bookmark) after \(told)")
-            passOver(upTo: bookmark, account)
-            told = max(told, bookmark)
+            #expect(bookmark >= receivedUpTo, "the bookmark \(bookmark) after \(receivedUpTo)")
+            checkSkipped(upTo: bookmark, reference)
+            receivedUpTo = max(receivedUpTo, bookmark)
             return
         }
         if line["waiting_for"] != nil { return }
@@ -58,17 +58,17 @@ private struct Client {
             #expect(wasSnapshot != nil)
             return
         }
-        take(revision, line, account)
+        take(revision, line, reference)
     }
 
-    private mutating func take(_ revision: UInt64, _ line: JSONValue, _ account: Account) {
+    private mutating func take(_ revision: UInt64, _ line: JSONValue, _ reference: ReferenceLog) {
         #expect(wasSnapshot == nil)
-        guard revision > told, revision <= account.revision else {
-            Issue.record("revision \(revision) after \(told)")
+        guard revision > receivedUpTo, revision <= reference.revision else {
+            Issue.record("revision \(revision) after \(receivedUpTo)")
             return
         }
-        passOver(upTo: revision - 1, account)
-        told = revision - 1
+        checkSkipped(upTo: revision - 1, reference)
+        receivedUpTo = revision - 1
         let name = line["watch"]?.string
         guard let part = parts.firstIndex(where: { $0.id == name }) else {
             Issue.record("no part is called \(name ?? "nothing")")
@@ -76,7 +76,7 @@ private struct Client {
         }
         for event in line["events"]?.elements ?? [] {
             inside[part].append(
-                Fact(
+                ExpectedEvent(
                     key: event["key"]?.string ?? "",
                     value: event["type"]?.string == "put" ? event["value"]?.string : nil,
                     createRevision: event["create_revision"]?.unsigned ?? 0,
@@ -84,28 +84,28 @@ private struct Client {
         }
         isInside = line["more"]?.bool == true
         guard !isInside else { return }
-        for (place, part) in parts.enumerated() {
-            var wanted = account.expected(revision, part)
+        for (position, part) in parts.enumerated() {
+            var wanted = reference.expected(revision, part)
             if !part.withPrevious { for index in wanted.indices { wanted[index].previous = nil } }
-            #expect(inside[place] == wanted, "revision \(revision)")
-            inside[place] = []
+            #expect(inside[position] == wanted, "revision \(revision)")
+            inside[position] = []
         }
-        told = revision
+        receivedUpTo = revision
     }
 
     /// Checks that no skipped revision up to this one matches the filter.
-    private func passOver(upTo revision: UInt64, _ account: Account) {
-        guard revision > told else { return }
-        for skipped in (told + 1)...revision {
-            let missing = parts.flatMap { account.expected(skipped, $0) }
+    private func checkSkipped(upTo revision: UInt64, _ reference: ReferenceLog) {
+        guard revision > receivedUpTo else { return }
+        for skipped in (receivedUpTo + 1)...revision {
+            let missing = parts.flatMap { reference.expected(skipped, $0) }
             #expect(missing.isEmpty, "revision \(skipped) was left out")
         }
     }
 }
 
 private struct Trial {
-    var random: SeededGenerator
-    var account = Account()
+    var random: SeededRandom
+    var reference = ReferenceLog()
     var members: [Member] = []
     var clients: [Client] = []
     var lastToken: UInt64 = 0
@@ -115,21 +115,21 @@ private struct Trial {
     static let limits = {
         var limits = WatchTable.Limits()
         limits.unsent = 900
-        limits.leastUnsent = 300
-        limits.unsentInAll = 6000
+        limits.minUnsent = 300
+        limits.totalUnsent = 6000
         limits.line = 400
         limits.slice = 500
         limits.sliceChanges = 5
-        limits.ownBytes = 1500
-        limits.ownChanges = 20
-        limits.commonChanges = 6
-        limits.commonPieces = 8
-        limits.kept = 2000
+        limits.catchUpBytes = 1500
+        limits.catchUpChanges = 20
+        limits.sharedChanges = 6
+        limits.sharedChunks = 8
+        limits.chunkCache = 2000
         return limits
     }()
 
     init(seed: UInt64) {
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
         var store = Store.Limits()
         store.minimumRevisions = 30
         store.maximumRevisions = 80
@@ -145,20 +145,20 @@ private struct Trial {
 
     mutating func write() {
         switch below(20) {
-        case 0..<11: account.put(key(), value())
-        case 11..<14: account.delete(key())
+        case 0..<11: reference.put(key(), value())
+        case 11..<14: reference.delete(key())
         case 14..<17:
             let prefix = ["a", "b", "c"][below(3)]
             let count = 1 + below(12)
-            account.batch((0..<count).map { ("\(prefix)/\($0)", value()) })
-        case 17: account.delete(prefix: ["a/", "b/", "c/"][below(3)])
-        case 18: if account.revision > 20 { account.compact(account.revision - UInt64(below(20))) }
+            reference.batch((0..<count).map { ("\(prefix)/\($0)", value()) })
+        case 17: reference.delete(prefix: ["a/", "b/", "c/"][below(3)])
+        case 18: if reference.revision > 20 { reference.compact(reference.revision - UInt64(below(20))) }
         default: break
         }
     }
 
-    mutating func part(_ id: String?) -> WatchPart {
-        var part = WatchPart(id: id, range: .all)
+    mutating func part(_ id: String?) -> WatchRange {
+        var part = WatchRange(id: id, range: .all)
         switch below(5) {
         case 0: part.range = .only(Array(key().utf8))
         case 1, 2: part.range = .prefix(Array(["a/", "b/", "c"][below(3)].utf8))
@@ -178,19 +178,19 @@ private struct Trial {
         let isMany = below(4) == 0
         let parts = isMany ? (0...below(3)).map { part("\($0)") } : [part(nil)]
         var request = WatchRequest(filter: WatchFilter(parts: parts, format: .lines), start: .now)
-        var told = current
+        var receivedUpTo = current
         switch below(4) {
         case 0: request.start = .snapshot
         case 1:
             let from = compact + 1 + UInt64(below(Int(current - compact) + 6))
             request.start = .from(Revision(from))
-            told = from - 1
+            receivedUpTo = from - 1
         default: break
         }
-        if below(3) == 0 { request.bookmarks = .milliseconds(200) }
+        if below(3) == 0 { request.bookmarkInterval = .milliseconds(200) }
         lastToken += 1
         var client = Client(
-            request: request, member: member, token: lastToken, told: told,
+            request: request, member: member, token: lastToken, receivedUpTo: receivedUpTo,
             inside: parts.map { _ in [] })
         if request.start == .snapshot { client.wasSnapshot = [:] }
         clients.append(client)
@@ -198,8 +198,8 @@ private struct Trial {
     }
 
     /// Reconnects the client to another member, resuming after the last revision that it received.
-    mutating func resume(_ place: Int) {
-        var client = clients[place]
+    mutating func resume(_ index: Int) {
+        var client = clients[index]
         if !client.isGone { members[client.member].watches.remove(client.token) }
         client.member = below(3)
         client.socket = []
@@ -210,68 +210,68 @@ private struct Trial {
         lastToken += 1
         client.token = lastToken
         let keyspace = members[client.member].keyspace
-        if client.wasSnapshot != nil || client.told < keyspace.compactRevision.rawValue {
+        if client.wasSnapshot != nil || client.receivedUpTo < keyspace.compactRevision.rawValue {
             client.wasSnapshot = [:]
             client.request.start = .snapshot
-            client.told = keyspace.revision.rawValue
+            client.receivedUpTo = keyspace.revision.rawValue
         } else {
-            client.request.start = .from(Revision(client.told + 1))
+            client.request.start = .from(Revision(client.receivedUpTo + 1))
             resumes += 1
         }
-        clients[place] = client
+        clients[index] = client
         members[client.member].add(client.token, client.request, at: now)
     }
 
     mutating func turn(_ member: Int) {
-        for token in members[member].watches.asking() {
-            let place = clients.firstIndex { $0.token == token }
-            let unsent = place.map { clients[$0].socket.count } ?? 0
+        for token in members[member].watches.takeReportRequests() {
+            let index = clients.firstIndex { $0.token == token }
+            let unsent = index.map { clients[$0].socket.count } ?? 0
             let isStuck = members[member].watches.report(token, unsent: unsent)
-            if isStuck, let place { clients[place].reportsDrain = true }
+            if isStuck, let index { clients[index].reportsDrain = true }
         }
-        for place in clients.indices where clients[place].member == member && clients[place].reportsDrain {
-            guard clients[place].socket.isEmpty else { continue }
-            clients[place].reportsDrain = false
-            let isStuck = members[member].watches.report(clients[place].token, unsent: 0)
+        for index in clients.indices where clients[index].member == member && clients[index].reportsDrain {
+            guard clients[index].socket.isEmpty else { continue }
+            clients[index].reportsDrain = false
+            let isStuck = members[member].watches.report(clients[index].token, unsent: 0)
             #expect(!isStuck, "a stream with nothing unsent goes on")
         }
         members[member].step(at: now)
         for effect in members[member].take() {
             switch effect {
             case .send(let token, let piece):
-                let place = clients.firstIndex { $0.token == token && !$0.isGone }
-                guard let place else {
+                let index = clients.firstIndex { $0.token == token && !$0.isGone }
+                guard let index else {
                     Issue.record("something for \(token), which is gone")
                     continue
                 }
-                let before = clients[place].socket.count
+                let before = clients[index].socket.count
                 #expect(before == 0 || before + piece.count <= Self.limits.unsent, "too much for \(token)")
-                clients[place].socket += piece
+                clients[index].socket += piece
             case .end(let token): Issue.record("\(token) ended without a cause")
             case .compacted(let token, _, let compact, let current):
-                guard let place = clients.firstIndex(where: { $0.token == token }) else { continue }
+                guard let index = clients.firstIndex(where: { $0.token == token }) else { continue }
                 #expect(compact == members[member].keyspace.compactRevision && current >= compact)
-                read(place, .max)
-                #expect(clients[place].told < compact.rawValue)
-                clients[place].isGone = true
+                read(index, .max)
+                #expect(clients[index].receivedUpTo < compact.rawValue)
+                clients[index].isGone = true
                 compactions += 1
             }
         }
     }
 
     /// Reads some bytes from the client's socket and verifies the complete lines.
-    mutating func read(_ place: Int, _ count: Int) {
-        let taken = clients[place].socket.prefix(count)
+    mutating func read(_ index: Int, _ count: Int) {
+        let taken = clients[index].socket.prefix(count)
         // Read only complete lines. Any other split would be equivalent.
         guard let end = taken.lastIndex(of: UInt8(ascii: "\n")) else { return }
         let lines = taken[...end].split(separator: UInt8(ascii: "\n"))
-        clients[place].socket.removeFirst(end + 1)
+        clients[index].socket.removeFirst(end + 1)
         for line in lines {
             guard let json = try? JSONValue(parsing: Array(line)) else {
                 Issue.record("not JSON: \(String(decoding: line, as: UTF8.self))")
                 return
             }
-            clients[place].judge(json, account)
+            clients[index].verify(json, reference)
         }
     }
 
@@ -279,7 +279,7 @@ private struct Trial {
         let member = below(3)
         switch below(40) {
         case 0..<14: write()
-        case 14..<22: members[member].apply(account.log, upTo: account.log.count - below(4) * below(10))
+        case 14..<22: members[member].apply(reference.log, upTo: reference.log.count - below(4) * below(10))
         case 22..<30: turn(member)
         case 30..<35: if !clients.isEmpty { read(below(clients.count), [300, 1000, .max][below(3)]) }
         case 35: if clients.count < 12 { connect() }
@@ -292,37 +292,38 @@ private struct Trial {
                 try members[member].install(members[other].keyspace)
             }
         default:
-            for place in clients.indices where clients[place].isGone { resume(place) }
+            for index in clients.indices where clients[index].isGone { resume(index) }
         }
     }
 
     mutating func run() throws {
         for _ in 0..<1500 { try act() }
         // Let all clients catch up, and check that nothing is missing.
-        for place in clients.indices where clients[place].isGone { resume(place) }
-        for member in members.indices { members[member].apply(account.log) }
+        for index in clients.indices where clients[index].isGone { resume(index) }
+        for member in members.indices { members[member].apply(reference.log) }
         for _ in 0..<400 {
             now = now + .milliseconds(10)
             for member in members.indices { turn(member) }
-            for place in clients.indices {
-                read(place, .max)
-                if clients[place].isGone { resume(place) }
+            for index in clients.indices {
+                read(index, .max)
+                if clients[index].isGone { resume(index) }
             }
         }
         for client in clients {
             #expect(client.wasSnapshot == nil && !client.isInside)
-            guard client.told < account.revision else { continue }
-            for revision in (client.told + 1)...account.revision {
+            guard client.receivedUpTo < reference.revision else { continue }
+            for revision in (client.receivedUpTo + 1)...reference.revision {
                 #expect(
-                    client.parts.flatMap { account.expected(revision, $0) }.isEmpty, "\(revision) is missing")
+                    client.parts.flatMap { reference.expected(revision, $0) }.isEmpty,
+                    "\(revision) is missing")
             }
         }
         for member in members { falls += Int(member.watches.counters.fellBehind) }
-        for place in clients.indices where !clients[place].isGone {
-            members[clients[place].member].watches.remove(clients[place].token)
+        for index in clients.indices where !clients[index].isGone {
+            members[clients[index].member].watches.remove(clients[index].token)
         }
         for member in members {
-            #expect(member.watches.isEmpty && member.watches.behind == 0)
+            #expect(member.watches.isEmpty && member.watches.unsyncedCount == 0)
             #expect(member.watches.deadline == .never)
         }
     }

@@ -11,7 +11,7 @@ import WatchProtocol
 
 @Suite struct `A watch` {
     @Test func `tells puts and deletions in the order of revisions`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix("a/"))
         account.put("a/1", "x")
@@ -30,12 +30,12 @@ import WatchProtocol
     }
 
     @Test func `has an id for a browser on the last piece of a revision only`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.prefix("a/")
         request.filter.format = .events
         request.filter.parts = [
-            WatchPart(id: "x", range: .prefix(Array("a/".utf8))), WatchPart(id: "y", range: .all),
+            WatchRange(id: "x", range: .prefix(Array("a/".utf8))), WatchRange(id: "y", range: .all),
         ]
         member.add(1, request)
         #expect(
@@ -55,7 +55,7 @@ import WatchProtocol
     }
 
     @Test func `shares its bytes with all that select the same`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         for token in 1...1000 as ClosedRange<UInt64> {
             member.add(token, [.key("a/1"), .prefix("a/"), .prefix("")][Int(token % 3)])
@@ -73,7 +73,7 @@ import WatchProtocol
     }
 
     @Test func `of the future tells nothing before its start`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix("", from: .from(Revision(5))))
         for number in 1...6 { account.put("k", "\(number)") }
@@ -90,7 +90,7 @@ import WatchProtocol
     }
 
     @Test func `from the past tells all that is kept`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         for number in 1...9 { account.put("k", "\(number)") }
         account.compact(5)
@@ -100,7 +100,7 @@ import WatchProtocol
     }
 
     @Test func `that needs what was compacted is told, at the very revision and for deletions too`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         account.put("k", "1")
         account.put("k", "2")
@@ -115,7 +115,7 @@ import WatchProtocol
     }
 
     @Test func `that is up to date does not mind compaction`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix(""))
         account.put("k", "1")
@@ -128,7 +128,7 @@ import WatchProtocol
     }
 
     @Test func `survives a snapshot that takes the place of the store, or is told what is lost`() throws {
-        var account = Account()
+        var account = ReferenceLog()
         var (member, other) = (Member(), Member())
         account.put("k", "1")
         member.apply(account.log)
@@ -151,7 +151,7 @@ import WatchProtocol
         var limits = WatchTable.Limits()
         limits.slice = 2000
         limits.sliceChanges = 10
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member(limits: limits)
         for number in 100..<150 { account.put("k/\(number)", "old") }
         member.apply(account.log)
@@ -168,10 +168,10 @@ import WatchProtocol
     }
 
     @Test func `ends after so many revisions, or after its time`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.prefix("")
-        request.most = 2
+        request.maxRevisions = 2
         member.add(1, request)
         request = .prefix("")
         request.wait = .seconds(3)
@@ -203,10 +203,10 @@ import WatchProtocol
     }
 
     @Test func `has bookmarks as often as it asks for, with and without changes`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.key("k")
-        request.bookmarks = .milliseconds(500)
+        request.bookmarkInterval = .milliseconds(500)
         member.add(1, request)
         var bookmarks = 0
         for turn in 1...100 {
@@ -222,7 +222,7 @@ import WatchProtocol
     }
 
     @Test func `of a client that reads nothing costs a bounded number of bytes, and nobody else waits`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix(""))
         member.add(2, .prefix(""))
@@ -233,12 +233,12 @@ import WatchProtocol
             account.put("k", value)
             member.apply(account.log)
             let now = Instant.zero + .milliseconds(turn)
-            let asked = member.watches.asking()
+            let request = member.watches.takeReportRequests()
             if awaitsDrain {
-                let isAsked = asked.contains(1)
+                let isAsked = request.contains(1)
                 #expect(!isAsked, "it is looked at although it takes nothing")
             }
-            for token in asked {
+            for token in request {
                 awaitsDrain = member.watches.report(token, unsent: token == 1 ? stalled : 0) || awaitsDrain
             }
             member.step(at: now)
@@ -248,7 +248,7 @@ import WatchProtocol
             healthy += 1
         }
         #expect(healthy == 500 && stalled <= member.watches.limits.unsent)
-        #expect(member.watches.behind == 1 && member.watches.counters.fellBehind == 1)
+        #expect(member.watches.unsyncedCount == 1 && member.watches.counters.fellBehind == 1)
         // Once the client reads, the stream resumes where it stopped.
         let first = UInt64(stalled / 2100) + 1
         let now = Instant.zero + .seconds(1)
@@ -257,14 +257,14 @@ import WatchProtocol
         let rest = member.settle(at: now).revisions(1)
         #expect(rest.first.map { abs(Int($0) - Int(first)) < 5 } == true && rest.last == 501)
         #expect(rest == Array(rest[0]...501))
-        #expect(member.watches.behind == 0)
+        #expect(member.watches.unsyncedCount == 0)
     }
 
     @Test func `is told a huge revision in pieces, whose last one closes it`() {
         var limits = WatchTable.Limits()
         limits.line = 2000
-        limits.commonChanges = 50
-        var account = Account()
+        limits.sharedChanges = 50
+        var account = ReferenceLog()
         var member = Member(limits: limits)
         member.add(1, .prefix("a/"))
         member.add(2, .prefix("b/"))
@@ -283,7 +283,7 @@ import WatchProtocol
     }
 
     @Test func `leaves nothing behind when it is gone`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         for token in 1...500 as ClosedRange<UInt64> {
             let start: WatchRequest.Start =
@@ -295,13 +295,14 @@ import WatchProtocol
         for token in 1...500 as ClosedRange<UInt64> { member.watches.remove(token) }
         _ = member.take()
         #expect(member.settle().isEmpty)
-        #expect(member.watches.isEmpty && member.watches.behind == 0 && member.watches.index.count == 0)
+        #expect(
+            member.watches.isEmpty && member.watches.unsyncedCount == 0 && member.watches.index.count == 0)
         #expect(member.watches.byFilter.isEmpty && member.watches.ahead.isEmpty)
         #expect(member.watches.snapshots.isEmpty && member.watches.byToken.isEmpty)
     }
 
     @Test func `says goodbye with where to go on`() {
-        var account = Account()
+        var account = ReferenceLog()
         var member = Member()
         account.put("k", "1")
         member.apply(account.log)
@@ -315,8 +316,8 @@ import WatchProtocol
 
     @Test func `gives the common reader bounded work, and nothing is lost by it`() {
         var limits = WatchTable.Limits()
-        limits.commonChanges = 10
-        var account = Account()
+        limits.sharedChanges = 10
+        var account = ReferenceLog()
         var member = Member(limits: limits)
         member.add(1, .prefix(""))
         for number in 1...100 { account.put("k", "\(number)") }
@@ -336,7 +337,7 @@ import WatchProtocol
 
 @Suite struct `The index of ranges` {
     @Test func `finds what a look at every range finds`() {
-        var random = SeededGenerator(seed: 7)
+        var random = SeededRandom(seed: 7)
         var index = RangeIndex()
         var all: [(range: KeyRange, watch: RangeIndex.Watch)] = []
         func bytes() -> [UInt8] {
@@ -352,7 +353,7 @@ import WatchProtocol
                     case 2: KeyRange(start: start, end: bytes())
                     default: KeyRange(start: start, end: nil)
                     }
-                let watch = RangeIndex.Watch(audience: UInt32(round), part: UInt16(random.next(below: 3)))
+                let watch = RangeIndex.Watch(group: UInt32(round), part: UInt16(random.next(below: 3)))
                 index.insert(range, watch)
                 all.append((range, watch))
             } else if !all.isEmpty {

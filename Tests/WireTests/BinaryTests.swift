@@ -39,12 +39,12 @@ struct BinaryTests {
 
     @Test func `a single wrong bit is noticed wherever it is`() {
         let bytes = envelope(samples.map(\.message)).encode()
-        for place in bytes.indices {
+        for index in bytes.indices {
             for bit in 0..<8 {
                 var wrong = bytes
-                wrong[place] ^= 1 << UInt8(bit)
+                wrong[index] ^= 1 << UInt8(bit)
                 let error = #expect(throws: WireError.self) { try Envelope(decoding: wrong) }
-                switch place {
+                switch index {
                 case 0..<4: #expect(error == .notAnEnvelope)
                 case 4..<6 where wrong[4...5] != [3, 0]:
                     #expect(error == .unknownVersion(UInt16(wrong[4]) | UInt16(wrong[5]) << 8))
@@ -135,18 +135,18 @@ struct BinaryTests {
     /// ignored.
     @Test(arguments: 0..<8)
     func `whatever is accepted would be written in the same way`(_ seed: UInt64) throws {
-        var generator = SeededGenerator(seed: seed)
+        var generator = SeededRandom(seed: seed)
         var accepted = 0
         for _ in 0..<1_000 {
             let sample = samples[Int(generator.next(below: UInt64(samples.count)))]
             var bytes = header + [1] + sample.bytes
             for _ in 0...generator.next(below: 3) {
-                let place = 6 + Int(generator.next(below: UInt64(bytes.count - 6)))
+                let index = 6 + Int(generator.next(below: UInt64(bytes.count - 6)))
                 switch generator.next(below: 4) {
-                case 0: bytes[place] ^= 1 << UInt8(generator.next(below: 8))
-                case 1: bytes[place] = [0, 1, 127, 128, 255][Int(generator.next(below: 5))]
-                case 2: bytes.insert(UInt8(truncatingIfNeeded: generator.next()), at: place)
-                default: bytes.remove(at: place)
+                case 0: bytes[index] ^= 1 << UInt8(generator.next(below: 8))
+                case 1: bytes[index] = [0, 1, 127, 128, 255][Int(generator.next(below: 5))]
+                case 2: bytes.insert(UInt8(truncatingIfNeeded: generator.next()), at: index)
+                default: bytes.remove(at: index)
                 }
             }
             guard let batch = try? Envelope(decoding: sealed(bytes)) else { continue }

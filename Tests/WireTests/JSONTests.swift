@@ -22,7 +22,7 @@ struct JSONViewTests {
     func `a message shown as JSON is understood as JSON`(_ sample: Sample) throws {
         let batch = envelope([sample.message])
         switch sample.message {
-        case .note, .forwardRefused, .digest:
+        case .inbox, .forwardRejected, .digest:
             let error = #expect(throws: WireError.self) { try Envelope(json: text(batch)) }
             #expect(error?.description.contains("not accepted as JSON") == true)
         case .consensus, .forward, .transfer: #expect(try Envelope(json: text(batch)) == batch)
@@ -40,9 +40,9 @@ struct JSONViewTests {
         #expect(append["entries"]?[0]?["kind"] == .string("command"))
         #expect(append["entries"]?[0]?["payload_b64"] == .string("YWJj"))
         #expect(json["messages"]?[1]?["token"] == .string("ffffffffffffffff"))
-        let refusal = try #require(envelope([samples[15].message]).json["messages"]?[0])
-        #expect(refusal["reason"] == .string("overloaded"))
-        #expect(refusal["requests"]?[0] == .string(RequestID(high: 1, low: 0x0203).description))
+        let rejection = try #require(envelope([samples[15].message]).json["messages"]?[0])
+        #expect(rejection["reason"] == .string("overloaded"))
+        #expect(rejection["requests"]?[0] == .string(RequestID(high: 1, low: 0x0203).description))
     }
 
     @Test func `traces are shown where there are some, and understood`() throws {

@@ -100,14 +100,14 @@ let samples: [Sample] = [
         bytes: hex("20 03 02 026869 00")),
     Sample(
         description: "forward refused",
-        message: .forwardRefused(
-            ForwardRefusal(
+        message: .forwardRejected(
+            ForwardRejection(
                 term: Term(3), reason: .overloaded, requests: [RequestID(high: 1, low: 0x0203)])),
         bytes: hex("21 03 02 01 0100000000000000 0302000000000000")),
     Sample(
         description: "note",
-        message: .note(
-            Note(
+        message: .inbox(
+            InboxMessage(
                 sender: "a", recipient: "b", channel: "ü", id: RequestID(high: 1, low: 2), body: [255, 0])),
         bytes: hex("22 0161 0162 02c3bc 0100000000000000 0200000000000000 02ff00")),
     Sample(description: "transfer", message: .transfer(to: NodeID(2)), bytes: hex("23 02")),
@@ -117,12 +117,12 @@ let samples: [Sample] = [
         message: .forward(
             Forward(
                 term: Term(3), commands: [Array("hi".utf8), []],
-                traces: [Forward.Traced(place: 1, trace: trace(state: "a=1"))])),
+                traces: [Forward.TracedCommand(index: 1, trace: trace(state: "a=1"))])),
         bytes: hex("24 03 02 026869 00  01 01 \(traceBytes) 01 03613d31")),
     Sample(
         description: "note with a trace",
-        message: .note(
-            Note(
+        message: .inbox(
+            InboxMessage(
                 sender: "a", recipient: "b", channel: "c", id: RequestID(high: 1, low: 2), body: [255, 0],
                 trace: trace(isSampled: false))),
         bytes: hex("25 0161 0162 0163 0100000000000000 0200000000000000 02ff00 \(traceBytes) 00 00")),
@@ -179,8 +179,8 @@ func sealed(_ bytes: [UInt8]) -> [UInt8] {
 /// Parses hexadecimal digits, ignoring spaces.
 func hex(_ text: String) -> [UInt8] {
     let digits: [Int] = text.compactMap(\.hexDigitValue)
-    return stride(from: 0, to: digits.count, by: 2).map { (place: Int) -> UInt8 in
-        UInt8(digits[place] << 4 | digits[place + 1])
+    return stride(from: 0, to: digits.count, by: 2).map { (index: Int) -> UInt8 in
+        UInt8(digits[index] << 4 | digits[index + 1])
     }
 }
 

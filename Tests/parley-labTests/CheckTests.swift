@@ -16,8 +16,9 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 private func judge(
     _ action: Action, _ status: Int, _ body: String = "", _ fields: (name: String, value: String)...
 ) -> Outcome {
-    let answer = Answer(status: status, fields: fields, body: bytes(body), endpoint: Endpoint("a:1")!)
-    return CheckOutcome.judge(.answered(answer), action).outcome
+    let response = ParleyResponse(
+        status: status, headers: fields, body: bytes(body), endpoint: Endpoint("a:1")!)
+    return CheckOutcome.classify(.answered(response), action).outcome
 }
 
 @Suite struct CheckWireTests {
@@ -28,7 +29,7 @@ private func judge(
     @Test func `actions become requests`() {
         func request(_ action: Action) -> String {
             let call = action.call(timeout: .seconds(2))
-            let fields = call.fields.map { "\($0.name): \($0.value)" }.filter {
+            let fields = call.headers.map { "\($0.name): \($0.value)" }.filter {
                 !$0.hasPrefix("Content-Type")
             }
             return ([call.method, call.target] + fields).joined(separator: " ")
@@ -55,11 +56,11 @@ private func judge(
                 == .ok(.written(revision: Revision(5), createRevision: Revision(4), version: 2)))
         #expect(
             judge(Self.guarded, 412, #"{"code":"precondition_failed","applied":"no","current_revision":9}"#)
-                == .ok(.refused(.condition(.revision(Revision(9))))))
+                == .ok(.rejected(.condition(.revision(Revision(9))))))
         #expect(
             judge(Self.guarded, 412, #"{"code":"precondition_failed","applied":"no"}"#)
-                == .ok(.refused(.condition(.absent))))
-        let seen = HistoryOperation.Sighting(
+                == .ok(.rejected(.condition(.absent))))
+        let seen = HistoryOperation.ObservedValue(
             value: bytes("v"), revision: Revision(5), createRevision: Revision(4), version: 2)
         #expect(
             judge(
@@ -76,13 +77,13 @@ private func judge(
         let delete = Action.delete(bytes("p/k"), mustExist: true)
         #expect(judge(delete, 200, #"{"deleted":1,"revision":9}"#) == .ok(.deleted(1, revision: Revision(9))))
         #expect(judge(delete, 200, #"{"deleted":0,"revision":9}"#) == .ok(.deleted(0), at: Revision(9)))
-        #expect(judge(delete, 404, #"{"code":"key_not_found","applied":"no"}"#) == .ok(.refused(.notFound)))
+        #expect(judge(delete, 404, #"{"code":"key_not_found","applied":"no"}"#) == .ok(.rejected(.notFound)))
         let increment = Action.increment(bytes("p/n"), by: 2)
         #expect(
             judge(increment, 200, #"{"value":"-7","revision":9,"version":3}"#)
                 == .ok(.incremented(-7, revision: Revision(9), version: 3)))
         #expect(
-            judge(increment, 422, #"{"code":"invalid","applied":"no"}"#) == .ok(.refused(.notAnInteger)))
+            judge(increment, 422, #"{"code":"invalid","applied":"no"}"#) == .ok(.rejected(.notAnInteger)))
     }
 
     @Test func `a label decides whether a problem leaves the outcome open`() {
@@ -122,11 +123,11 @@ private func judge(
     }
 
     @Test func `without an answer only what never left is certain`() {
-        let refused = CheckOutcome.judge(
+        let refused = CheckOutcome.classify(
             .failed(reason: "connection refused", mayHaveArrived: false), Self.put)
         #expect(refused.outcome == .failed("connection refused"))
         #expect(refused.cause == "not reached")
-        let lost = CheckOutcome.judge(.failed(reason: "timed out", mayHaveArrived: true), Self.put)
+        let lost = CheckOutcome.classify(.failed(reason: "timed out", mayHaveArrived: true), Self.put)
         #expect(lost.outcome == .unknown("timed out"))
         #expect(lost.cause == "no answer")
     }
@@ -200,7 +201,7 @@ private func judge(
         client.learn(.get(key), .ok(.found(.init(revision: Revision(12)))))
         #expect(conditions() == [12])
         client.learn(
-            .put(key, value: [], if: .exists), .ok(.refused(.condition(.revision(Revision(13))))))
+            .put(key, value: [], if: .exists), .ok(.rejected(.condition(.revision(Revision(13))))))
         #expect(conditions() == [13])
         client.learn(.put(key, value: []), .unknown(""))
         #expect(conditions() == [13])
@@ -232,12 +233,12 @@ private func judge(
     @Test func `what is begun after the end, or ends after the history was taken, is left out`() throws {
         let record = try CheckRecord(clients: 2, endpoints: ["a", "b"], limit: 3, isExclusive: true)
         let get = Action.get(bytes("k"))
-        var begun: [CheckRecord.Begun] = []
+        var begun: [CheckRecord.StartedOperation] = []
         for process in 0..<4 {
             if let one = record.begin(process: process, endpoint: 1, { _ in get }) { begun.append(one) }
         }
         #expect(begun.count == 3, "the limit")
-        let lost = CheckOutcome.judge(.failed(reason: "timed out", mayHaveArrived: true), get)
+        let lost = CheckOutcome.classify(.failed(reason: "timed out", mayHaveArrived: true), get)
         record.finish(begun[0], lost, at: 1)
         #expect(record.newProcess() == 2)
         let history = record.take()
@@ -247,7 +248,7 @@ private func judge(
         #expect(history.operations.map(\.node) == ["b", "b", "b"])
         #expect(history.operations.map { $0.returned != nil } == [true, false, false])
         #expect(record.tally.unknown == ["no answer": 1])
-        #expect(CheckTally.words(["a": 1, "c": 5, "b": 5]) == "b 5, c 5, a 1")
+        #expect(CheckTally.format(["a": 1, "c": 5, "b": 5]) == "b 5, c 5, a 1")
     }
 
     @Test func `a report for programs names the operations of the evidence`() throws {
@@ -259,7 +260,7 @@ private func judge(
                 id: 5, client: 1, action: .get(bytes("k")), invoked: 3, returned: 4,
                 outcome: .ok(.found(.init(value: bytes("x"))))),
         ])
-        let report = CheckReport(history: lie, judgement: judge(lie), time: .milliseconds(3), file: "f")
+        let report = CheckReport(history: lie, verdicts: checkHistory(lie), time: .milliseconds(3), file: "f")
         let json = try JSONValue(parsing: report.json)
         #expect(json["verdict"]?.string == "violation")
         #expect(json["operations"]?.integer == 2 && json["refused"]?.integer == 1)

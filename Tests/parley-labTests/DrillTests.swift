@@ -9,9 +9,9 @@ import Testing
 @Suite struct DrillTests {
     private static let ms: Int64 = 1_000_000
 
-    private func gap(_ answers: [Int64], from begun: Int64 = 100, undone: Int64 = 200) -> DrillGap {
+    private func gap(_ responses: [Int64], from begun: Int64 = 100, undone: Int64 = 200) -> DrillGap {
         DrillGap(
-            among: answers.map { $0 * Self.ms }, from: begun * Self.ms, undone: undone * Self.ms,
+            among: responses.map { $0 * Self.ms }, from: begun * Self.ms, undone: undone * Self.ms,
             to: 3_000 * Self.ms)
     }
 
@@ -19,17 +19,17 @@ import Testing
         #expect(gap([10, 900, 950, 2_000, 2_100, 2_900], from: 1_000).milliseconds == 1_050)
         // Gaps before the fault do not count.
         #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000).milliseconds == 900)
-        #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000, undone: 1_200).isOver)
+        #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000, undone: 1_200).hasRecovered)
     }
 
     @Test func `who never answers again is said not to be back`() {
         #expect(gap([50, 90, 99]).milliseconds == 2_901)
-        #expect(!gap([50, 90, 99]).isOver)
+        #expect(!gap([50, 90, 99]).hasRecovered)
         #expect(gap([]).milliseconds == 2_900)
-        #expect(!gap([]).isOver)
+        #expect(!gap([]).hasRecovered)
         // Responses after the end do not count, and a fault undone just before the end is inconclusive.
-        #expect(!gap([50, 90, 99, 3_500]).isOver)
-        #expect(gap([50, 90, 99], undone: 2_900).isOver)
+        #expect(!gap([50, 90, 99, 3_500]).hasRecovered)
+        #expect(gap([50, 90, 99], undone: 2_900).hasRecovered)
     }
 
     private func cluster(_ count: Int) -> DrillCluster {
@@ -39,7 +39,7 @@ import Testing
     }
 
     private func request(_ kind: DrillKind, _ count: Int = 3) -> String {
-        let call = cluster(count).deed(kind, leader: "n2", for: .seconds(5)).call
+        let call = cluster(count).fault(kind, leader: "n2", for: .seconds(5)).call
         return "\(call.method) \(call.target) " + String(decoding: call.body ?? [], as: UTF8.self)
     }
 

@@ -9,8 +9,8 @@ import Testing
     /// `parley` declares the options without linking the simulator, so the two lists must match.
     @Test func `names on the command line are those of the simulator`() {
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + ["lifecycle"])
-        #expect(OrderName.allCases.map(\.rawValue) == SmallScope.Order.allCases.map(\.rawValue))
-        #expect(StartName.allCases.map(\.rawValue) == SmallScope.Start.allCases.map(\.rawValue))
+        #expect(OrderName.allCases.map(\.rawValue) == ModelChecker.Order.allCases.map(\.rawValue))
+        #expect(StartName.allCases.map(\.rawValue) == ModelChecker.Start.allCases.map(\.rawValue))
     }
 
     @Test(arguments: [

@@ -72,9 +72,9 @@ struct BenchCommand: ParsableCommand {
                 "Requests per second. (default: as fast as possible)", valueName: "number"))
         var rate: Double?
         @Option(help: ArgumentHelp("How long to measure each operation.", valueName: "time"))
-        var duration = TimeSpan(.seconds(5))
+        var duration = DurationArgument(.seconds(5))
         @Option(help: ArgumentHelp("The warm-up time before each measurement.", valueName: "time"))
-        var warmUp = TimeSpan(.milliseconds(500))
+        var warmUp = DurationArgument(.milliseconds(500))
         @Option(help: ArgumentHelp("The number of keys.", valueName: "number")) var keys = 10_000
         @Option(help: ArgumentHelp("The size of each value.", valueName: "size"))
         var valueSize = ByteSize(256)
@@ -83,7 +83,7 @@ struct BenchCommand: ParsableCommand {
         var writePercent = 10
         @Option(help: ArgumentHelp("The key prefix.", valueName: "text")) var prefix = "bench/"
         @Option(help: ArgumentHelp("The timeout of each request.", valueName: "time"))
-        var timeout = TimeSpan(.seconds(10))
+        var timeout = DurationArgument(.seconds(10))
         @Option(help: ArgumentHelp("The random seed.", valueName: "number")) var seed: UInt64 =
             1
         @Flag(help: "Skip loading the keys; they already exist.") var noLoad = false
@@ -99,15 +99,16 @@ struct BenchCommand: ParsableCommand {
         try check((1...10_000).contains(load.range), "--range must be from 1 to 10000")
         try check((0...100).contains(load.writePercent), "--write-percent must be from 0 to 100")
         try check(load.timeout.span > .zero, "--timeout must be greater than zero")
-        _ = try Self.processes(target.pids)
+        _ = try Self.parsePIDs(target.pids)
     }
 
     func run() throws {
-        let poller = try system("cannot create a poller") { () throws(SystemError) in try Poller(batch: 1024)
+        let poller = try withSystemErrors("cannot create a poller") { () throws(SystemError) in
+            try Poller(batch: 1024)
         }
         var run = BenchRun(
             targets: try targets(.process), connections: load.connections, workload: workload,
-            requestTimeout: load.timeout.span, pids: try Self.processes(target.pids), poller: poller)
+            requestTimeout: load.timeout.span, pids: try Self.parsePIDs(target.pids), poller: poller)
         try run.connect()
         if !load.noLoad { try run.load() }
         var results: [BenchResult] = []
@@ -117,17 +118,17 @@ struct BenchCommand: ParsableCommand {
             if json { Terminal.write(result.json + [10]) }
             results.append(result)
         }
-        if !json { show(results) }
-        let broken = results.first { $0.latency.count == 0 }
-        if let broken {
+        if !json { printResults(results) }
+        let failed = results.first { $0.latency.count == 0 }
+        if let failed {
             throw CommandFailure(
                 .unavailable,
-                "no \(broken.operation.rawValue) succeeded: \(broken.firstError ?? "no response")"
+                "no \(failed.operation.rawValue) succeeded: \(failed.firstError ?? "no response")"
             )
         }
     }
 
-    private func show(_ results: [BenchResult]) {
+    private func printResults(_ results: [BenchResult]) {
         Terminal.write(Terminal.table([BenchResult.header] + results.map(\.row)), to: STDOUT_FILENO)
         for result in results {
             if let error = result.firstError {
@@ -160,7 +161,7 @@ struct BenchCommand: ParsableCommand {
     }
 
     /// Parses the process IDs of `--pids`.
-    static func processes(_ pids: String?) throws -> [Int32] {
+    static func parsePIDs(_ pids: String?) throws -> [Int32] {
         guard let pids else { return [] }
         return try pids.split(separator: ",").map { text in
             guard let pid = Int32(text), ProcessTimes.used(by: pid) != nil else {
@@ -170,7 +171,7 @@ struct BenchCommand: ParsableCommand {
         }
     }
 
-    private func check(_ holds: Bool, _ message: String) throws {
-        guard holds else { throw ValidationError(message) }
+    private func check(_ condition: Bool, _ message: String) throws {
+        guard condition else { throw ValidationError(message) }
     }
 }

@@ -10,7 +10,7 @@ struct BenchResult {
     /// The target rate in requests per second; nil for a closed loop.
     var rate: Double?
     /// The length of the measurement window.
-    var elapsed = Instant.Span.zero
+    var elapsed = Instant.TimeAmount.zero
     /// The latencies of successful requests, in nanoseconds.
     var latency = LatencyHistogram()
     var failed = 0
@@ -18,17 +18,17 @@ struct BenchResult {
     var unsent = 0
     var firstError: String?
     /// The servers' CPU time during the window; nil without `--pids`.
-    var serverTime: Instant.Span?
+    var serverTime: Instant.TimeAmount?
     /// The load generator's CPU time during the window.
-    var clientTime = Instant.Span.zero
+    var clientTime = Instant.TimeAmount.zero
 
-    mutating func fail(_ reason: String) {
+    mutating func recordFailure(_ reason: String) {
         failed += 1
-        note(reason)
+        recordError(reason)
     }
 
     /// Records the error if it is the first one.
-    mutating func note(_ reason: String) { firstError = firstError ?? reason }
+    mutating func recordError(_ reason: String) { firstError = firstError ?? reason }
 
     var requestsPerSecond: Double {
         elapsed > .zero ? Double(latency.count) * 1e9 / Double(elapsed.nanoseconds) : 0
@@ -97,13 +97,13 @@ struct BenchResult {
 }
 
 /// Samples CPU times at the start and the end of a measurement window.
-struct BenchMeter {
+struct CPUTimeSampler {
     private let pids: [Int32]
     private let window: Range<Instant>
     private var first: Reading?
     private var last: Reading?
 
-    private typealias Reading = (server: Instant.Span, client: Instant.Span)
+    private typealias Reading = (server: Instant.TimeAmount, client: Instant.TimeAmount)
 
     init(pids: [Int32], window: Range<Instant>) {
         self.pids = pids
@@ -111,19 +111,19 @@ struct BenchMeter {
     }
 
     /// Takes a sample if the window has started or ended.
-    mutating func look(at now: Instant) {
+    mutating func sampleIfDue(at now: Instant) {
         if first == nil && now >= window.lowerBound { first = reading() }
         if last == nil && now >= window.upperBound { last = reading() }
     }
 
     /// Returns the time of the next sample.
-    func next(_ now: Instant) -> Instant {
+    func nextSampleTime(_ now: Instant) -> Instant {
         first == nil ? window.lowerBound : last == nil ? window.upperBound : .never
     }
 
     /// Stores the differences between the two samples in `result`.
     mutating func finish(_ result: inout BenchResult, at now: Instant) {
-        look(at: now)
+        sampleIfDue(at: now)
         guard let first else { return }
         let last = self.last ?? reading()
         // The window decides which requests count; the samples may be taken slightly late.

@@ -38,7 +38,7 @@ private final class BenchConnection {
     var output: [UInt8] = []
     var written = 0
     /// The time from which the request's latency is measured; nil if the connection is idle.
-    var since: Instant?
+    var startedAt: Instant?
     var sent = Instant.zero
     var waitsToWrite = false
 
@@ -52,7 +52,7 @@ private final class BenchConnection {
 /// Runs measurements in sequence over the same connections.
 struct BenchRun: ~Copyable {
     private let targets: [BenchTarget]
-    private let requestTimeout: Instant.Span
+    private let requestTimeout: Instant.TimeAmount
     private let pids: [Int32]
     private var workload: Workload
     private var poller: Poller
@@ -63,14 +63,15 @@ struct BenchRun: ~Copyable {
 
     // The current measurement.
     private var result: BenchResult
-    private var pace: Pace
+    private var schedule: RequestSchedule
     private var window: Range<Instant>
     /// The next key to store while loading.
     private var loading: Int?
-    private var progress = Progress()
+    private var progress = ProgressReporter()
 
     init(
-        targets: [BenchTarget], connections count: Int, workload: Workload, requestTimeout: Instant.Span,
+        targets: [BenchTarget], connections count: Int, workload: Workload,
+        requestTimeout: Instant.TimeAmount,
         pids: [Int32], poller: consuming Poller
     ) {
         self.poller = poller
@@ -81,11 +82,11 @@ struct BenchRun: ~Copyable {
         connections = Array(repeating: nil, count: count)
         result = BenchResult(operation: .put, connections: count, rate: nil)
         window = Instant.zero..<Instant.zero
-        pace = Pace(rate: nil, start: .zero, end: .zero)
+        schedule = RequestSchedule(rate: nil, start: .zero, end: .zero)
     }
 
     mutating func connect() throws(CommandFailure) {
-        for place in connections.indices { try open(place) }
+        for index in connections.indices { try open(index) }
     }
 
     /// Writes every key once, so that reads find a value.
@@ -94,7 +95,7 @@ struct BenchRun: ~Copyable {
         let before = result
         let now = Clock.now()
         begin(.put, rate: nil, from: now, measured: now..<(now + .seconds(600)))
-        drive(.put)
+        runEventLoop(.put)
         loading = nil
         guard result.failed == 0 else {
             throw CommandFailure(
@@ -105,12 +106,12 @@ struct BenchRun: ~Copyable {
 
     /// Measures one operation.
     mutating func measure(
-        _ operation: BenchOperation, rate: Double?, warmUp: Instant.Span, duration: Instant.Span
+        _ operation: BenchOperation, rate: Double?, warmUp: Instant.TimeAmount, duration: Instant.TimeAmount
     ) -> BenchResult {
         let now = Clock.now()
         let from = now + warmUp
         begin(operation, rate: rate, from: now, measured: from..<(from + duration))
-        drive(operation)
+        runEventLoop(operation)
         return result
     }
 
@@ -119,36 +120,36 @@ struct BenchRun: ~Copyable {
     ) {
         result = BenchResult(operation: operation, connections: connections.count, rate: rate)
         window = measured
-        pace = Pace(rate: rate, start: start, end: measured.upperBound)
+        schedule = RequestSchedule(rate: rate, start: start, end: measured.upperBound)
     }
 
     /// Runs the event loop of one measurement until its time is up and no request is in flight.
-    private mutating func drive(_ operation: BenchOperation) {
+    private mutating func runEventLoop(_ operation: BenchOperation) {
         var ready: [Poller.Ready] = []
-        var meter = BenchMeter(pids: pids, window: window)
+        var sampler = CPUTimeSampler(pids: pids, window: window)
         var nextScan = Clock.now()
-        defer { progress.end() }
+        defer { progress.finish() }
         while true {
             let now = Clock.now()
-            meter.look(at: now)
+            sampler.sampleIfDue(at: now)
             if now >= nextScan {
                 expire(at: now)
-                show(operation)
+                showProgress(operation)
                 nextScan = now + .milliseconds(50)
             }
             dispatch(operation, at: now)
-            if isOver(now) && idle.count == connections.count { break }
+            if isFinished(now) && idle.count == connections.count { break }
             if now >= window.upperBound + requestTimeout + .seconds(1) { break }
-            var deadline = min(nextScan, meter.next(now))
-            if !idle.isEmpty, let due = pace.next(now), pace.isFixed { deadline = min(deadline, due) }
+            var deadline = min(nextScan, sampler.nextSampleTime(now))
+            if !idle.isEmpty, let due = schedule.next(now), schedule.isFixed { deadline = min(deadline, due) }
             poller.wait(until: deadline, into: &ready)
             for event in ready { handle(event) }
         }
-        result.unsent = pace.overdue(window.upperBound)
-        meter.finish(&result, at: Clock.now())
+        result.unsent = schedule.overdue(window.upperBound)
+        sampler.finish(&result, at: Clock.now())
     }
 
-    private mutating func show(_ operation: BenchOperation) {
+    private mutating func showProgress(_ operation: BenchOperation) {
         let count = Int(result.latency.count)
         guard loading == nil else { return progress.show("stored", count, of: workload.keys, "keys") }
         progress.show("\(operation):", count, "requests", until: window.upperBound)
@@ -157,9 +158,9 @@ struct BenchRun: ~Copyable {
     /// Whether there is nothing left to send. With a fixed rate, requests scheduled inside the window are
     /// still sent and counted after it, for up to one request timeout: dropping them would hide the stall
     /// that delayed them.
-    private func isOver(_ now: Instant) -> Bool {
+    private func isFinished(_ now: Instant) -> Bool {
         if let loading { return loading == workload.keys || now >= window.upperBound }
-        return now >= window.upperBound && pace.next(now) == nil
+        return now >= window.upperBound && schedule.next(now) == nil
     }
 
     // MARK: Sending
@@ -168,107 +169,107 @@ struct BenchRun: ~Copyable {
         // At most one iteration per idle connection, so that a connection that fails immediately can't block
         // the loop.
         for _ in 0..<idle.count {
-            guard let place = idle.last else { return }
-            guard let connection = connections[place] else {
-                guard now >= reopenAt, !isOver(now) else { return }
-                reopen(place, at: now)
-                if connections[place] == nil { return }
+            guard let index = idle.last else { return }
+            guard let connection = connections[index] else {
+                guard now >= reopenAt, !isFinished(now) else { return }
+                reopen(index, at: now)
+                if connections[index] == nil { return }
                 continue
             }
-            var since = now
+            var startedAt = now
             if let key = loading {
                 guard key < workload.keys else { return }
                 loading = key + 1
                 workload.appendPut(key, host: targets[connection.target].host, to: &connection.output)
             } else {
-                guard let due = pace.take(now) else { return }
-                since = due
+                guard let due = schedule.take(now) else { return }
+                startedAt = due
                 workload.append(operation, host: targets[connection.target].host, to: &connection.output)
             }
             idle.removeLast()
-            connection.since = since
+            connection.startedAt = startedAt
             connection.sent = now
             connection.parser.reset()
-            write(place, connection)
+            write(index, connection)
         }
     }
 
-    private mutating func write(_ place: Int, _ connection: BenchConnection) {
+    private mutating func write(_ index: Int, _ connection: BenchConnection) {
         while connection.written < connection.output.count {
             let transfer = connection.output.withUnsafeBytes { bytes in
                 let rest = UnsafeRawBufferPointer(rebasing: bytes[connection.written...])
                 return connection.tls?.send(rest) ?? connection.descriptor.send(rest)
             }
             switch transfer {
-            case .moved(let count): connection.written += count
-            case .blocked: return wait(place, connection, toWrite: true)
-            case .ended, .broken: return fail(place, "the connection broke while sending")
+            case .transferred(let count): connection.written += count
+            case .blocked: return wait(index, connection, toWrite: true)
+            case .endOfStream, .broken: return fail(index, "the connection broke while sending")
             }
         }
         connection.output.removeAll(keepingCapacity: true)
         connection.written = 0
-        if connection.waitsToWrite { wait(place, connection, toWrite: false) }
+        if connection.waitsToWrite { wait(index, connection, toWrite: false) }
     }
 
-    private mutating func wait(_ place: Int, _ connection: BenchConnection, toWrite: Bool) {
+    private mutating func wait(_ index: Int, _ connection: BenchConnection, toWrite: Bool) {
         connection.waitsToWrite = toWrite
         do throws(SystemError) {
             try poller.change(
-                connection.descriptor, token: UInt64(place), to: toWrite ? [.read, .write] : .read)
+                connection.descriptor, token: UInt64(index), to: toWrite ? [.read, .write] : .read)
         } catch {
-            fail(place, "\(error)")
+            fail(index, "\(error)")
         }
     }
 
     // MARK: Receiving
 
     private mutating func handle(_ event: Poller.Ready) {
-        let place = Int(event.token)
-        guard let connection = connections[place] else { return }
-        if event.isWritable && connection.waitsToWrite { write(place, connection) }
-        guard event.isReadable || event.hasFailed, connections[place] != nil else { return }
+        let index = Int(event.token)
+        guard let connection = connections[index] else { return }
+        if event.isWritable && connection.waitsToWrite { write(index, connection) }
+        guard event.isReadable || event.hasFailed, connections[index] != nil else { return }
         let transfer = buffer.withUnsafeMutableBytes { bytes in
             connection.tls?.receive(into: bytes) ?? connection.descriptor.receive(into: bytes)
         }
         switch transfer {
-        case .moved(let count): receive(place, connection, count)
+        case .transferred(let count): receive(index, connection, count)
         case .blocked: return
-        case .ended, .broken: fail(place, "the server closed the connection")
+        case .endOfStream, .broken: fail(index, "the server closed the connection")
         }
     }
 
-    private mutating func receive(_ place: Int, _ connection: BenchConnection, _ count: Int) {
-        guard let since = connection.since else {
-            return fail(place, "the server sent data without a request")
+    private mutating func receive(_ index: Int, _ connection: BenchConnection, _ count: Int) {
+        guard let startedAt = connection.startedAt else {
+            return fail(index, "the server sent data without a request")
         }
         switch connection.parser.feed(buffer[..<count]) {
         case .incomplete: return
-        case .malformed(let reason): fail(place, reason)
+        case .malformed(let reason): fail(index, reason)
         case .complete(let status, let closes):
             let now = Clock.now()
-            connection.since = nil
-            idle.append(place)
-            if counts(since: since, at: now) {
+            connection.startedAt = nil
+            idle.append(index)
+            if isInWindow(startedAt: startedAt, at: now) {
                 if (200..<300).contains(status) {
-                    result.latency.record(UInt64(max(0, (now - since).nanoseconds)))
+                    result.latency.record(UInt64(max(0, (now - startedAt).nanoseconds)))
                 } else {
-                    result.fail("status \(status)")
+                    result.recordFailure("status \(status)")
                 }
             }
-            if closes { close(place) }
+            if closes { close(index) }
         }
     }
 
     /// A closed loop counts the requests that completed inside the window; a fixed rate, those scheduled
     /// inside it.
-    private func counts(since: Instant, at now: Instant) -> Bool {
-        loading != nil || window.contains(pace.isFixed ? since : now)
+    private func isInWindow(startedAt: Instant, at now: Instant) -> Bool {
+        loading != nil || window.contains(schedule.isFixed ? startedAt : now)
     }
 
     // MARK: Connections
 
-    private mutating func open(_ place: Int) throws(CommandFailure) {
-        try adopt(try connect(to: place % targets.count), place)
+    private mutating func open(_ index: Int) throws(CommandFailure) {
+        try register(try connect(to: index % targets.count), index)
     }
 
     private func connect(to index: Int) throws(CommandFailure) -> BenchConnection {
@@ -292,55 +293,55 @@ struct BenchRun: ~Copyable {
     }
 
     /// Tries to reopen one connection, to any target.
-    private mutating func reopen(_ place: Int, at now: Instant) {
+    private mutating func reopen(_ index: Int, at now: Instant) {
         for step in targets.indices {
-            let target = (place + step) % targets.count
+            let target = (index + step) % targets.count
             guard let connection = try? connect(to: target) else { continue }
             idle.removeLast()
-            if (try? adopt(connection, place)) != nil { return }
-            idle.append(place)
+            if (try? register(connection, index)) != nil { return }
+            idle.append(index)
         }
         // No target is reachable. With a fixed rate, the scheduled requests keep waiting.
-        result.note("cannot connect")
+        result.recordError("cannot connect")
         reopenAt = now + .milliseconds(20)
     }
 
-    private mutating func adopt(_ connection: BenchConnection, _ place: Int) throws(CommandFailure) {
+    private mutating func register(_ connection: BenchConnection, _ index: Int) throws(CommandFailure) {
         do throws(SystemError) {
-            try poller.add(connection.descriptor, token: UInt64(place), for: .read)
+            try poller.add(connection.descriptor, token: UInt64(index), for: .read)
         } catch {
             throw CommandFailure(.unavailable, "\(targets[connection.target].address): \(error.reason)")
         }
-        connections[place] = connection
-        idle.append(place)
+        connections[index] = connection
+        idle.append(index)
     }
 
     private func reason(_ error: ListenError) -> String {
-        if case .refused(_, let system) = error { return system.reason }
+        if case .failed(_, let system) = error { return system.reason }
         return "\(error)"
     }
 
     /// Closes a connection and counts its in-flight request, if any, as failed.
-    private mutating func fail(_ place: Int, _ reason: String) {
-        guard let connection = connections[place] else { return }
-        if let since = connection.since {
-            if counts(since: since, at: Clock.now()) { result.fail(reason) }
-            idle.append(place)
+    private mutating func fail(_ index: Int, _ reason: String) {
+        guard let connection = connections[index] else { return }
+        if let startedAt = connection.startedAt {
+            if isInWindow(startedAt: startedAt, at: Clock.now()) { result.recordFailure(reason) }
+            idle.append(index)
         }
-        close(place)
+        close(index)
     }
 
-    private mutating func close(_ place: Int) {
-        if let connection = connections[place] { poller.remove(connection.descriptor) }
-        connections[place] = nil
+    private mutating func close(_ index: Int) {
+        if let connection = connections[index] { poller.remove(connection.descriptor) }
+        connections[index] = nil
     }
 
     private mutating func expire(at now: Instant) {
-        for place in connections.indices {
-            guard let connection = connections[place], connection.since != nil,
+        for index in connections.indices {
+            guard let connection = connections[index], connection.startedAt != nil,
                 now - connection.sent >= requestTimeout
             else { continue }
-            fail(place, "the request timed out")
+            fail(index, "the request timed out")
         }
     }
 }

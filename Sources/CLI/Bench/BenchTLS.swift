@@ -47,7 +47,7 @@ final class BenchTLSSession {
 
     /// Completes the handshake, and verifies that the server's certificate names `host`.
     init(
-        _ context: BenchTLSContext, socket: Int32, host: String, timeout: Instant.Span
+        _ context: BenchTLSContext, socket: Int32, host: String, timeout: Instant.TimeAmount
     ) throws(CommandFailure) {
         guard let pointer = SSL_new(context.pointer) else {
             throw CommandFailure(.failure, "cannot set up TLS: \(lastTLSError())")
@@ -63,7 +63,7 @@ final class BenchTLSSession {
         }
         guard isReady else { throw CommandFailure(.failure, "cannot set up TLS: \(lastTLSError())") }
         ERR_clear_error()
-        try shakeHands(on: socket, until: Clock.now() + timeout)
+        try performHandshake(on: socket, until: Clock.now() + timeout)
         guard OutboundTLS.server(of: UnsafeMutableRawPointer(pointer), isValidFor: host) else {
             throw CommandFailure(.unavailable, "the server's certificate is not valid for \(host)")
         }
@@ -71,7 +71,7 @@ final class BenchTLSSession {
 
     deinit { SSL_free(pointer) }
 
-    private func shakeHands(on socket: Int32, until deadline: Instant) throws(CommandFailure) {
+    private func performHandshake(on socket: Int32, until deadline: Instant) throws(CommandFailure) {
         while case let result = SSL_connect(pointer), result != 1 {
             let error = SSL_get_error(pointer, result)
             guard error == SSL_ERROR_WANT_READ || error == SSL_ERROR_WANT_WRITE else {
@@ -80,29 +80,29 @@ final class BenchTLSSession {
                     verdict == 0 ? "" : ": " + String(cString: X509_verify_cert_error_string(verdict))
                 throw CommandFailure(.unavailable, "the TLS handshake failed: \(lastTLSError())\(detail)")
             }
-            let left = (deadline - Clock.now()).milliseconds
-            guard left > 0 else { throw CommandFailure(.unavailable, "the TLS handshake timed out") }
+            let remaining = (deadline - Clock.now()).milliseconds
+            guard remaining > 0 else { throw CommandFailure(.unavailable, "the TLS handshake timed out") }
             let events = error == SSL_ERROR_WANT_READ ? POLLIN : POLLOUT
             var entry = pollfd(fd: socket, events: Int16(events), revents: 0)
-            poll(&entry, 1, Int32(clamping: left))
+            poll(&entry, 1, Int32(clamping: remaining))
         }
     }
 
-    func send(_ bytes: UnsafeRawBufferPointer) -> Transfer {
+    func send(_ bytes: UnsafeRawBufferPointer) -> IOResult {
         transfer(SSL_write(pointer, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
     /// Reads one record, for which the buffer must have space. Later ones stay in the socket for the poller.
-    func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
+    func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
         transfer(SSL_read(pointer, buffer.baseAddress, Int32(clamping: buffer.count)))
     }
 
-    private func transfer(_ result: Int32) -> Transfer {
-        guard result <= 0 else { return .moved(Int(result)) }
+    private func transfer(_ result: Int32) -> IOResult {
+        guard result <= 0 else { return .transferred(Int(result)) }
         defer { ERR_clear_error() }
         return switch SSL_get_error(pointer, result) {
         case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: .blocked
-        case SSL_ERROR_ZERO_RETURN: .ended
+        case SSL_ERROR_ZERO_RETURN: .endOfStream
         default: .broken(0)
         }
     }

@@ -35,7 +35,8 @@ struct MessagesBench: ParsableCommand {
     @Option(help: ArgumentHelp("The size of each message.", valueName: "size")) var size = ByteSize(100)
     @Option(help: ArgumentHelp("The maximum number of messages per request.", valueName: "number"))
     var batch = 200
-    @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = TimeSpan(.seconds(5))
+    @Option(help: ArgumentHelp("How long to send.", valueName: "time")) var duration = DurationArgument(
+        .seconds(5))
     @Option(
         help: ArgumentHelp(
             "The local server processes whose CPU time is measured.", valueName: "pid,…"))
@@ -52,42 +53,42 @@ struct MessagesBench: ParsableCommand {
                 "--duration must be from 10ms to 10m"
             ),
         ]
-        if let wrong = checks.first(where: { !$0.0 }) { throw ValidationError(wrong.1) }
+        if let failed = checks.first(where: { !$0.0 }) { throw ValidationError(failed.1) }
     }
 
     func run() throws {
         let nodes = try Environment.process.endpoints(endpoints)
-        var client = ClusterClient(endpoints: nodes, timeout: .seconds(5), carrier: CurlTransport())
-        let (here, there) = (nodes[0], nodes[nodes.count - 1])
+        var client = ClusterClient(endpoints: nodes, timeout: .seconds(5), transport: CurlTransport())
+        let (senderNode, receiverNode) = (nodes[0], nodes[nodes.count - 1])
         let receiver = "bench-\(getpid())"
-        for (name, node) in [("\(receiver)-sender", here), (receiver, there)] {
-            let call = Call("PUT", "/participants/\(name)", query: [("ttl", "11m")])
-            guard case .answered(let answer) = client.ask(call, at: node), answer.status < 300 else {
+        for (name, node) in [("\(receiver)-sender", senderNode), (receiver, receiverNode)] {
+            let request = ParleyRequest("PUT", "/participants/\(name)", query: [("ttl", "11m")])
+            guard case .answered(let response) = client.send(request, to: node), response.status < 300 else {
                 throw CommandFailure(.unavailable, "cannot register a participant at \(node)")
             }
         }
         defer {
-            _ = client.ask(Call("DELETE", "/participants/\(receiver)-sender"), at: here)
-            _ = client.ask(Call("DELETE", "/participants/\(receiver)"), at: here)
+            _ = client.send(ParleyRequest("DELETE", "/participants/\(receiver)-sender"), to: senderNode)
+            _ = client.send(ParleyRequest("DELETE", "/participants/\(receiver)"), to: senderNode)
         }
-        let servers = try BenchCommand.processes(pids)
+        let servers = try BenchCommand.parsePIDs(pids)
         let before = ProcessTimes.used(by: servers)
-        let box = MessageTally()
-        let reader = InboxReader(name: receiver, endpoint: there, box: box)
+        let box = ReceiverStats()
+        let reader = InboxReader(name: receiver, endpoint: receiverNode, box: box)
         let thread: OwnedThread
         do throws(SystemError) {
             thread = try startThread(named: "inbox", owning: reader) { $0.run() }
         } catch {
             throw CommandFailure(.unavailable, "cannot start a thread: \(error)")
         }
-        let sent = send(to: receiver, at: here, with: &client)
-        box.tally.withLock { $0.expected = sent.messages }
+        let sent = send(to: receiver, at: senderNode, with: &client)
+        box.stats.withLock { $0.expected = sent.messages }
         thread.join()
-        show(sent, box.tally.withLock { $0 }, ProcessTimes.used(by: servers) - before)
+        printResults(sent, box.stats.withLock { $0 }, ProcessTimes.used(by: servers) - before)
     }
 
     private struct Sent {
-        var messages = 0, refused = 0, requests = 0
+        var messages = 0, rejected = 0, requests = 0
         var firstError: String?
     }
 
@@ -96,41 +97,42 @@ struct MessagesBench: ParsableCommand {
         to receiver: String, at node: Endpoint, with client: inout ClusterClient<CurlTransport>
     ) -> Sent {
         let start = Clock.now()
-        var pace = Pace(rate: rate, start: start, end: start + duration.span)
+        var schedule = RequestSchedule(rate: rate, start: start, end: start + duration.span)
         var sent = Sent()
-        var progress = Progress()
-        defer { progress.end() }
-        while let next = pace.next(Clock.now()) {
+        var progress = ProgressReporter()
+        defer { progress.finish() }
+        while let next = schedule.next(Clock.now()) {
             progress.show("sent", sent.messages, "messages", until: start + duration.span)
             let now = Clock.now()
             var due: [Instant] = []
-            while due.count < batch, let since = pace.take(now) { due.append(since) }
+            while due.count < batch, let since = schedule.take(now) { due.append(since) }
             guard !due.isEmpty else {
                 // Sleep for at least a millisecond, so that the messages due by then form a batch.
                 usleep(UInt32(max(1_000, (next - now).nanoseconds / 1_000)))
                 continue
             }
-            let call = Call(
+            let request = ParleyRequest(
                 "POST", "/messages", query: [("from", "\(receiver)-sender")],
-                fields: [("Content-Type", "application/json")], body: list(due, to: receiver))
+                headers: [("Content-Type", "application/json")], body: encodeBatch(due, to: receiver))
             sent.requests += 1
-            guard case .answered(let answer) = client.ask(call, at: node) else {
+            guard case .answered(let response) = client.send(request, to: node) else {
                 sent.firstError = sent.firstError ?? "no response"
                 continue
             }
-            let refused = answer.status < 300 ? count("\"refused\"", in: answer.body) : due.count
-            if answer.status >= 300, answer.status != 429 {
-                sent.firstError = sent.firstError ?? String(decoding: answer.body.prefix(200), as: UTF8.self)
+            let rejected = response.status < 300 ? count("\"refused\"", in: response.body) : due.count
+            if response.status >= 300, response.status != 429 {
+                sent.firstError =
+                    sent.firstError ?? String(decoding: response.body.prefix(200), as: UTF8.self)
             }
-            sent.refused += refused
-            sent.messages += due.count - refused
+            sent.rejected += rejected
+            sent.messages += due.count - rejected
             // The link is full, so back off briefly.
-            if refused > 0 { usleep(1_000) }
+            if rejected > 0 { usleep(1_000) }
         }
         return sent
     }
 
-    private func list(_ due: [Instant], to receiver: String) -> [UInt8] {
+    private func encodeBatch(_ due: [Instant], to receiver: String) -> [UInt8] {
         var writer = JSONWriter()
         writer.beginArray()
         for since in due {
@@ -149,22 +151,22 @@ struct MessagesBench: ParsableCommand {
             - 1
     }
 
-    private func show(_ sent: Sent, _ tally: MessageTally.Values, _ serverTime: Instant.Span) {
+    private func printResults(_ sent: Sent, _ stats: ReceiverStats.Values, _ serverTime: Instant.TimeAmount) {
         let seconds = Double(duration.span.nanoseconds) / 1e9
-        let count = Double(max(1, tally.received))
-        let latency = tally.latency
+        let count = Double(max(1, stats.received))
+        let latency = stats.latency
         var fields: [(String, Double)] = [
-            ("sent", Double(sent.messages)), ("refused", Double(sent.refused)),
-            ("received", Double(tally.received)), ("messages_per_second", Double(tally.received) / seconds),
+            ("sent", Double(sent.messages)), ("refused", Double(sent.rejected)),
+            ("received", Double(stats.received)), ("messages_per_second", Double(stats.received) / seconds),
             ("messages_per_request", Double(sent.messages) / Double(max(1, sent.requests))),
-            ("messages_per_poll", count / Double(max(1, tally.polls))),
+            ("messages_per_poll", count / Double(max(1, stats.polls))),
             ("p50_ms", Double(latency.quantile(0.5)) / 1e6),
             ("p99_ms", Double(latency.quantile(0.99)) / 1e6), ("max_ms", Double(latency.max) / 1e6),
         ]
         if pids != nil {
             fields.append(("server_cpu_us_per_message", Double(serverTime.nanoseconds) / 1_000 / count))
         }
-        if let error = sent.firstError ?? tally.firstError {
+        if let error = sent.firstError ?? stats.firstError {
             Terminal.line("the first failure was: \(error)")
         }
         if json {
@@ -180,7 +182,7 @@ struct MessagesBench: ParsableCommand {
 }
 
 /// The receiver's statistics.
-final class MessageTally: Sendable {
+final class ReceiverStats: Sendable {
     struct Values: Sendable {
         /// The total number of messages sent; nil while the sender is running.
         var expected: Int?
@@ -190,32 +192,33 @@ final class MessageTally: Sendable {
         var firstError: String?
     }
 
-    let tally = Mutex(Values())
+    let stats = Mutex(Values())
 }
 
 /// Drains an inbox in its own thread.
 private struct InboxReader: ~Copyable, Sendable {
     let name: String
     let endpoint: Endpoint
-    let box: MessageTally
+    let box: ReceiverStats
 
     consuming func run() {
-        var client = ClusterClient(endpoints: [endpoint], timeout: .seconds(5), carrier: CurlTransport())
-        let call = Call(
+        var client = ClusterClient(endpoints: [endpoint], timeout: .seconds(5), transport: CurlTransport())
+        let request = ParleyRequest(
             "GET", "/inbox/\(name)", query: [("wait", "1s"), ("max", "1000"), ("ack", "auto")])
         while true {
-            guard case .answered(let answer) = client.ask(call, at: endpoint), answer.status == 200 else {
-                return box.tally.withLock { $0.firstError = "the inbox could not be read" }
+            guard case .answered(let response) = client.send(request, to: endpoint), response.status == 200
+            else {
+                return box.stats.withLock { $0.firstError = "the inbox could not be read" }
             }
             let now = Clock.now()
-            let times = Self.times(in: answer.body)
-            let isOver = box.tally.withLock { tally in
-                tally.polls += 1
-                tally.received += times.count
-                for time in times { tally.latency.record(UInt64(max(0, now.nanoseconds - time))) }
-                guard let expected = tally.expected else { return false }
+            let times = Self.times(in: response.body)
+            let isOver = box.stats.withLock { stats in
+                stats.polls += 1
+                stats.received += times.count
+                for time in times { stats.latency.record(UInt64(max(0, now.nanoseconds - time))) }
+                guard let expected = stats.expected else { return false }
                 // After a second without messages, the rest count as lost.
-                return tally.received >= expected || times.isEmpty
+                return stats.received >= expected || times.isEmpty
             }
             if isOver { return }
         }

@@ -14,9 +14,9 @@ struct ResponseParser {
 
     private enum State: Equatable {
         case head
-        case body(left: Int)
+        case body(remaining: Int)
         case chunkSize
-        case chunkData(left: Int)
+        case chunkData(remaining: Int)
         case trailers
         case done
     }
@@ -43,9 +43,9 @@ struct ResponseParser {
             let problem: String?
             switch state {
             case .head: problem = feedHead(&rest)
-            case .body(let left): problem = feedBody(&rest, left)
+            case .body(let remaining): problem = feedBody(&rest, remaining)
             case .chunkSize: problem = feedChunkSize(&rest)
-            case .chunkData(let left): problem = feedChunkData(&rest, left)
+            case .chunkData(let remaining): problem = feedChunkData(&rest, remaining)
             case .trailers: problem = feedTrailer(&rest)
             case .done: problem = "bytes after the end of the response"
             }
@@ -54,33 +54,33 @@ struct ResponseParser {
         return state == .done ? .complete(status: status, closes: closes) : .incomplete
     }
 
-    private mutating func feedBody(_ rest: inout ArraySlice<UInt8>, _ left: Int) -> String? {
-        let count = min(left, rest.count)
+    private mutating func feedBody(_ rest: inout ArraySlice<UInt8>, _ remaining: Int) -> String? {
+        let count = min(remaining, rest.count)
         rest = rest.dropFirst(count)
-        state = count == left ? .done : .body(left: left - count)
+        state = count == remaining ? .done : .body(remaining: remaining - count)
         return nil
     }
 
-    private mutating func feedChunkData(_ rest: inout ArraySlice<UInt8>, _ left: Int) -> String? {
-        let count = min(left, rest.count)
+    private mutating func feedChunkData(_ rest: inout ArraySlice<UInt8>, _ remaining: Int) -> String? {
+        let count = min(remaining, rest.count)
         rest = rest.dropFirst(count)
-        state = count == left ? .chunkSize : .chunkData(left: left - count)
+        state = count == remaining ? .chunkSize : .chunkData(remaining: remaining - count)
         return nil
     }
 
     private mutating func feedHead(_ rest: inout ArraySlice<UInt8>) -> String? {
-        var place = rest.startIndex
-        while place < rest.endIndex {
-            let byte = rest[place]
+        var index = rest.startIndex
+        while index < rest.endIndex {
+            let byte = rest[index]
             line.append(byte)
-            place += 1
+            index += 1
             let count = line.count
             if byte == 10, count >= 4, line[count - 2] == 13, line[count - 3] == 10, line[count - 4] == 13 {
-                rest = rest[place...]
+                rest = rest[index...]
                 return finishHead()
             }
         }
-        rest = rest[place...]
+        rest = rest[index...]
         return line.count > ResponseParser.headLimit ? "the head is too long" : nil
     }
 
@@ -108,7 +108,7 @@ struct ResponseParser {
         }
         switch (isChunked, length) {
         case (true, _): state = .chunkSize
-        case (false, let length?): state = length == 0 ? .done : .body(left: length)
+        case (false, let length?): state = length == 0 ? .done : .body(remaining: length)
         case (false, nil):
             guard status == 204 || status == 304 else { return "a response without a length" }
             state = .done
@@ -125,7 +125,7 @@ struct ResponseParser {
         guard let size = Int(String(decoding: digits, as: UTF8.self), radix: 16), size >= 0 else {
             return "a chunk size is not a number"
         }
-        state = size == 0 ? .trailers : .chunkData(left: size)
+        state = size == 0 ? .trailers : .chunkData(remaining: size)
         return nil
     }
 
@@ -153,7 +153,7 @@ struct ResponseParser {
         let count = name.utf8CodeUnitCount
         guard field.count > count, field[field.startIndex + count] == UInt8(ascii: ":") else { return nil }
         let matches = name.withUTF8Buffer { letters in
-            for place in 0..<count where field[field.startIndex + place] | 0x20 != letters[place] | 0x20 {
+            for index in 0..<count where field[field.startIndex + index] | 0x20 != letters[index] | 0x20 {
                 return false
             }
             return true

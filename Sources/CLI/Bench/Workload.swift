@@ -31,7 +31,7 @@ struct Workload {
     var writePercent: Int
     var prefix: String
 
-    private var generator: SeededGenerator
+    private var generator: SeededRandom
     private let keyTexts: [[UInt8]]
     /// The values as sent: base64 for etcd.
     private let values: [[UInt8]]
@@ -47,25 +47,25 @@ struct Workload {
         self.rangeSize = rangeSize
         self.writePercent = writePercent
         self.prefix = prefix
-        var generator = SeededGenerator(seed: seed)
-        func form(_ bytes: [UInt8]) -> [UInt8] {
+        var generator = SeededRandom(seed: seed)
+        func encode(_ bytes: [UInt8]) -> [UInt8] {
             guard dialect == .etcd else { return Array(percentEncoded(bytes).utf8) }
             var text: [UInt8] = []
             Base64.encode(bytes, into: &text)
             return text
         }
-        keyTexts = (0..<keys).map { place in
-            let digits = String(place)
-            return form(
+        keyTexts = (0..<keys).map { index in
+            let digits = String(index)
+            return encode(
                 Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8))
         }
         // Random letters compress poorly, so no lower layer gains an unrealistic advantage.
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         values = (0..<16).map { _ in
             let value = (0..<valueSize).map { _ in letters[Int(generator.next(below: 64))] }
-            return dialect == .etcd ? form(value) : value
+            return dialect == .etcd ? encode(value) : value
         }
-        rangeEnd = form(Array((prefix + ":").utf8))
+        rangeEnd = encode(Array((prefix + ":").utf8))
         self.generator = generator
     }
 

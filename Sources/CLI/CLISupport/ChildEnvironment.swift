@@ -21,8 +21,8 @@ package struct ChildEnvironment {
         // Scripts read a credential from PARLEY_TOKEN themselves, so only a fencing token replaces it.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
             // Without a credential in the environment, this leaves the endpoint's own.
-            let own = try? parent.authenticated([endpoints[0]], tokenFile: nil)
-            if let endpoint = own?.first { pass(credentialOf: endpoint, parent) }
+            let authenticated = try? parent.authenticated([endpoints[0]], tokenFile: nil)
+            if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
         }
         if let fencingToken {
             set("PARLEY_FENCING_TOKEN", "\(fencingToken)")
@@ -44,8 +44,9 @@ package struct ChildEnvironment {
 
     /// Returns the `NAME=value` entries for `posix_spawn`, given this process's own.
     package func lines(inheriting inherited: [String] = Spawn.inheritedEnvironment()) -> [String] {
-        let kept = inherited.filter { line in changes.index(forKey: String(line.prefix { $0 != "=" })) == nil
+        let retained = inherited.filter { line in
+            changes.index(forKey: String(line.prefix { $0 != "=" })) == nil
         }
-        return kept + changes.compactMap { name, value in value.map { "\(name)=\($0)" } }.sorted()
+        return retained + changes.compactMap { name, value in value.map { "\(name)=\($0)" } }.sorted()
     }
 }

@@ -8,39 +8,39 @@ package final class ChildProcess {
     package let output: Descriptor
     /// The write end of the child's standard input. It is never written to, and closes when this process
     /// dies.
-    private let lifeline: Descriptor
-    package private(set) var ending: Ending?
+    private let standardInput: Descriptor
+    package private(set) var termination: TerminationStatus?
 
     /// Starts this executable with other arguments and no blocked signals. The child gets its own process
     /// group, so that Ctrl-C on the terminal does not reach it.
     package init(arguments: [String]) throws(SystemError) {
         let input = try Pipe.make()
         let output = try Pipe.make()
-        for number in [output.reading.number, output.writing.number] {
+        for number in [output.readEnd.number, output.writeEnd.number] {
             // A node must never wait for this process to read its log: lines are dropped instead.
-            try attempt("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
+            try systemCall("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
         }
-        let (reading, writing) = (input.reading.number, output.writing.number)
+        let (reading, writing) = (input.readEnd.number, output.writeEnd.number)
         // The environment may contain the library search path.
         pid = try Spawn.start(
-            Spawn.ownProgram(), ["parley"] + arguments, environment: Spawn.inheritedEnvironment()
+            Spawn.executablePath(), ["parley"] + arguments, environment: Spawn.inheritedEnvironment()
         ) { actions in
             posix_spawn_file_actions_adddup2(&actions, reading, STDIN_FILENO)
             posix_spawn_file_actions_adddup2(&actions, writing, STDOUT_FILENO)
             posix_spawn_file_actions_adddup2(&actions, writing, STDERR_FILENO)
         }
-        self.output = output.reading
-        lifeline = input.writing
+        self.output = output.readEnd
+        standardInput = input.writeEnd
     }
 
     /// Sends a signal, unless the process has exited.
     package func signal(_ number: Int32) {
-        if ending == nil { kill(pid, number) }
+        if termination == nil { kill(pid, number) }
     }
 
     /// Checks whether the process has exited, without blocking.
-    package func reap() -> Ending? {
-        if ending == nil { ending = Ending.look(at: pid) }
-        return ending
+    package func reap() -> TerminationStatus? {
+        if termination == nil { termination = TerminationStatus.reap(at: pid) }
+        return termination
     }
 }

@@ -39,21 +39,23 @@ package enum RepeatedOptions {
         }
         guard !repeated.isEmpty else { return [] }
         return options().filter { !$0.isFlag && !$0.isRepeating }.compactMap { option in
-            guard let given = repeated[option.name], Set(given.map(\.value)).count > 1 else { return nil }
-            return "--\(option.name) is given \(given.count) times; only the last value is used"
+            guard let occurrences = repeated[option.name], Set(occurrences.map(\.value)).count > 1 else {
+                return nil
+            }
+            return "--\(option.name) is given \(occurrences.count) times; only the last value is used"
         }
     }
 
     /// The parser never accepts an argument that starts with two dashes as a value. Arguments after `--` are
     /// not options.
     private static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
-        let words = arguments.prefix { $0 != "--" }
-        return words.indices.filter { words[$0].hasPrefix("--") }.compactMap { index in
-            let word = words[index].unicodeScalars.dropFirst(2)
+        let argv = arguments.prefix { $0 != "--" }
+        return argv.indices.filter { argv[$0].hasPrefix("--") }.compactMap { index in
+            let word = argv[index].unicodeScalars.dropFirst(2)
             if let equals = word.firstIndex(of: "=") {
                 return (String(word[..<equals]), String(word[equals...].dropFirst()))
             }
-            return index + 1 < words.count ? (String(word), words[index + 1]) : nil
+            return index + 1 < argv.count ? (String(word), argv[index + 1]) : nil
         }
     }
 }

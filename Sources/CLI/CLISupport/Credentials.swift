@@ -30,11 +30,11 @@ extension Environment {
 
     /// The variable that supplies the credential if no flag does.
     var credentialVariable: String? {
-        let own = self[CredentialVariable.token].map { _ in CredentialVariable.token }
+        let primary = self[CredentialVariable.token].map { _ in CredentialVariable.token }
         let others =
             legacyToken.map { _ in CredentialVariable.legacy }
             ?? self[CredentialVariable.file].map { _ in CredentialVariable.file }
-        return self[CredentialVariable.inherited] == nil ? own ?? others : others ?? own
+        return self[CredentialVariable.inherited] == nil ? primary ?? others : others ?? primary
     }
 
     /// A warning if the two names hold different credentials: the older one may have been meant.
@@ -77,7 +77,7 @@ enum TokenFile {
     }
 
     private static func read(_ path: String) throws(CommandFailure) -> String {
-        let bytes = try system("can't read the token in \(path)") { () throws(SystemError) in
+        let bytes = try withSystemErrors("can't read the token in \(path)") { () throws(SystemError) in
             let input = try openInput(path)
             return try Terminal.readAll(input.number, limit: 4_096) ?? []
         }
@@ -98,6 +98,6 @@ enum TokenFile {
 func absolutePath(_ path: String) -> String {
     guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
     defer { free(directory) }
-    return String(standingFor: Array(UnsafeRawBufferPointer(start: directory, count: strlen(directory))))
+    return String(rawBytes: Array(UnsafeRawBufferPointer(start: directory, count: strlen(directory))))
         + "/" + path
 }

@@ -38,35 +38,36 @@ package enum KnownVariables {
             let normalized = String(
                 name.drop { $0 == "\u{feff}" }.uppercased().map { "-. ".contains($0) ? "_" : $0 })
             guard normalized.hasPrefix(prefix) else { return nil }
-            let meant = suggestion(for: normalized, among: settings)
+            let match = suggestion(for: normalized, among: settings)
             // `parley_dir` is more likely a variable of a script.
-            guard meant != nil || name.hasPrefix(prefix) else { return nil }
+            guard match != nil || name.hasPrefix(prefix) else { return nil }
             return "the environment variable \(Terminal.printable(Array(name.utf8))) is unknown and ignored"
-                + (meant.map { "; did you mean \($0)?" } ?? "")
+                + (match.map { "; did you mean \($0)?" } ?? "")
         }
     }
 
     private static func suggestion(for name: String, among settings: [String]) -> String? {
-        let words = name.split(separator: "_").dropFirst()
-        if words == ["PORT"] { return "PARLEY_LISTEN" }
+        let arguments = name.split(separator: "_").dropFirst()
+        if arguments == ["PORT"] { return "PARLEY_LISTEN" }
         // The same words, or one more or fewer: PARLEY_CLUSTER_KEY, PARLEY_TLS_CERT_FILE.
         let similar = settings.filter { setting in
             let other = setting.split(separator: "_").dropFirst()
-            return Set(other) == Set(words.filter { $0 != "FILE" && $0 != "PATH" }) || other == words
-                || words.count > 1 && other.count == words.count + 1 && words.allSatisfy(other.contains)
+            return Set(other) == Set(arguments.filter { $0 != "FILE" && $0 != "PATH" }) || other == arguments
+                || arguments.count > 1 && other.count == arguments.count + 1
+                    && arguments.allSatisfy(other.contains)
         }
         if let shortest = similar.min(by: { $0.count < $1.count }) { return shortest }
         let names = settings.map { String($0.dropFirst(prefix.count)) }
-        return nearest(to: String(name.dropFirst(prefix.count)), among: names).map { prefix + $0 }
+        return closestMatch(to: String(name.dropFirst(prefix.count)), among: names).map { prefix + $0 }
     }
 
     /// Whether Kubernetes sets this variable for a Service named `parley` or `parley-…`.
     private static func isServiceLink(_ name: String, value: Substring) -> Bool {
-        let words = name.split(separator: "_")
-        if words.last == "PORT", ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) {
+        let arguments = name.split(separator: "_")
+        if arguments.last == "PORT", ["tcp://", "udp://", "sctp://"].contains(where: value.hasPrefix) {
             return true
         }
-        return zip(words, words.dropFirst()).contains { first, second in
+        return zip(arguments, arguments.dropFirst()).contains { first, second in
             first == "SERVICE" && (second == "HOST" || second == "PORT")
                 || first == "PORT" && UInt16(second) != nil
         }

@@ -8,9 +8,9 @@ package struct ProcessTree {
     /// The environment variable with the markers of all commands that a process descends from.
     package static let variable = "PARLEY_RUN"
     /// The time between SIGTERM and SIGKILL.
-    private static let grace = Instant.Span.milliseconds(300)
+    private static let gracePeriod = Instant.TimeAmount.milliseconds(300)
     /// How long to keep trying to kill a process, such as one that is blocked on a failing disk.
-    private static let patience = Instant.Span.seconds(10)
+    private static let killTimeout = Instant.TimeAmount.seconds(10)
 
     /// Identifies a process even if its ID is reused.
     private struct Identity: Hashable {
@@ -35,32 +35,32 @@ package struct ProcessTree {
     }
 
     /// Records the current descendants, before a signal terminates their parents.
-    package mutating func note() { _ = descend() }
+    package mutating func recordDescendants() { _ = findByParent() }
 
     /// Sends SIGTERM to all remaining processes, and SIGKILL after the grace period.
-    package mutating func end() {
-        let begun = Clock.now()
-        var asked: Set<Identity> = []
+    package mutating func terminate() {
+        let startedAt = Clock.now()
+        var signaled: Set<Identity> = []
         // Scanning all processes is slow on a busy machine, so first signal those found through their
         // parents.
-        var living = descend()
-        while Clock.now() < begun + Self.patience {
-            let isLate = Clock.now() >= begun + Self.grace
+        var living = findByParent()
+        while Clock.now() < startedAt + Self.killTimeout {
+            let isLate = Clock.now() >= startedAt + Self.gracePeriod
             for identity in living {
                 if isLate {
                     kill(identity.process, SIGKILL)
-                } else if asked.insert(identity).inserted {
+                } else if signaled.insert(identity).inserted {
                     kill(identity.process, SIGTERM)
                 }
             }
-            living = look()
+            living = scanProcesses()
             if living.isEmpty { return }
             usleep(20_000)
         }
     }
 
     /// Returns the commands and the descendants that are reachable through living parents.
-    private mutating func descend() -> [Identity] {
+    private mutating func findByParent() -> [Identity] {
         var (living, next) = ([Identity](), commands.map(\.process).filter { $0 > 0 })
         while let process = next.popLast() {
             guard let entry = Self.entry(process) else { continue }
@@ -77,12 +77,12 @@ package struct ProcessTree {
     }
 
     /// Scans all processes and returns the living descendants.
-    private mutating func look() -> [Identity] {
-        let own = getpid()
+    private mutating func scanProcesses() -> [Identity] {
+        let ownPID = getpid()
         // A process that is older than this one can't descend from its commands.
-        let start = Self.entry(own)?.identity.start ?? 0
+        let start = Self.entry(ownPID)?.identity.start ?? 0
         let names = (try? Files.list("/proc")) ?? []
-        let entries = names.compactMap { pid_t($0) }.compactMap { $0 == own ? nil : Self.entry($0) }
+        let entries = names.compactMap { pid_t($0) }.compactMap { $0 == ownPID ? nil : Self.entry($0) }
             .filter { $0.identity.start >= start }
         let roots = Set(commands.map(\.process)).subtracting([0])
         for entry in entries where !found.contains(entry.identity) {

@@ -8,7 +8,7 @@ import Primitives
 
 /// A command whose arguments may contain arbitrary bytes. Other commands reject invalid UTF-8, which they
 /// would have to alter.
-package protocol TakesBytes {}
+package protocol AcceptsRawBytes {}
 
 /// A command with a log of its own, where warnings about its settings belong.
 package protocol LogsWarnings {
@@ -23,7 +23,7 @@ package enum Program {
     package static func main(
         _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false
     ) -> Never {
-        Terminal.outlivesReaders = isVerdict
+        Terminal.continuesOnBrokenPipe = isVerdict
         SignalSource.ignoreBrokenPipes()
         let warnings = node.map { node in
             KnownVariables.warnings(for: Spawn.inheritedEnvironment()) { CommandOption.all(of: node) }
@@ -37,9 +37,9 @@ package enum Program {
 
     /// This process's arguments, without the program name.
     private static var arguments: [String] {
-        (1..<max(1, Int(CommandLine.argc))).compactMap { place in
-            CommandLine.unsafeArgv[place].map { word in
-                String(standingFor: Array(UnsafeRawBufferPointer(start: word, count: strlen(word))))
+        (1..<max(1, Int(CommandLine.argc))).compactMap { index in
+            CommandLine.unsafeArgv[index].map { argument in
+                String(rawBytes: Array(UnsafeRawBufferPointer(start: argument, count: strlen(argument))))
             }
         }
     }
@@ -55,9 +55,11 @@ package enum Program {
                 CommandOption.all(of: type(of: command))
             }
             // Arguments after -- belong to another program.
-            let own = arguments.prefix { $0 != "--" }
-            if !(command is any TakesBytes), let word = own.first(where: { !$0.isText }) {
-                throw CommandFailure.usage("\"\(Terminal.printable(word.rawBytes))\" is not UTF-8")
+            let ownArguments = arguments.prefix { $0 != "--" }
+            if !(command is any AcceptsRawBytes),
+                let argument = ownArguments.first(where: { !$0.isValidUTF8 })
+            {
+                throw CommandFailure.usage("\"\(Terminal.printable(argument.rawBytes))\" is not UTF-8")
             }
             // A hidden command is started by another one, which has warned already.
             var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated : []
@@ -74,13 +76,13 @@ package enum Program {
             errors("parley: \(failure.message)\n")
             return failure.code.rawValue
         } catch {
-            return explain(error, of: root, arguments, output: output, errors: errors)
+            return reportError(error, of: root, arguments, output: output, errors: errors)
         }
     }
 
     /// Prints help and the version to standard output. Any other error becomes a one-line usage message with
     /// exit code 2.
-    private static func explain(
+    private static func reportError(
         _ error: any Error, of root: any ParsableCommand.Type, _ arguments: [String],
         output: (String) -> Void, errors: (String) -> Void
     ) -> Int32 {
@@ -99,8 +101,8 @@ package enum Program {
             let names = subcommands(of: command).filter { $0.configuration.shouldDisplay }.map {
                 $0._commandName
             }
-            if let meant = nearest(to: unknown, among: names) {
-                message = "there is no command '\(unknown)': did you mean \(meant)?"
+            if let suggestion = closestMatch(to: unknown, among: names) {
+                message = "there is no command '\(unknown)': did you mean \(suggestion)?"
             }
         }
         let name = find(Array(arguments.prefix(1)), below: root).command
@@ -118,10 +120,10 @@ package enum Program {
         _ arguments: [String], below root: any ParsableCommand.Type
     ) -> (command: any ParsableCommand.Type, unknown: String?) {
         var command = root
-        for word in arguments {
-            let known = subcommands(of: command)
-            guard let next = known.first(where: { $0._commandName == word }) else {
-                return (command, known.isEmpty || word.hasPrefix("-") ? nil : word)
+        for argument in arguments {
+            let candidates = subcommands(of: command)
+            guard let next = candidates.first(where: { $0._commandName == argument }) else {
+                return (command, candidates.isEmpty || argument.hasPrefix("-") ? nil : argument)
             }
             command = next
         }

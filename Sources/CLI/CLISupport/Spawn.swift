@@ -3,7 +3,7 @@ import ParleyClient
 package import Platform
 
 /// How a process terminated.
-package enum Ending: Equatable {
+package enum TerminationStatus: Equatable {
     case exited(Int32)
     case killed(signal: Int32)
 
@@ -15,7 +15,7 @@ package enum Ending: Equatable {
     }
 
     /// The exit code as a shell reports it in `$?`: 128 plus the signal number for a killed process.
-    package var shellCode: Int32 {
+    package var shellExitCode: Int32 {
         switch self {
         case .exited(let code): code
         case .killed(let signal): 128 + signal
@@ -24,7 +24,7 @@ package enum Ending: Equatable {
 
     /// Reaps a child process and returns its termination status, once. Returns nil while it runs, unless
     /// `waits` is set.
-    package static func look(at process: pid_t, waits: Bool = false) -> Ending? {
+    package static func reap(at process: pid_t, waits: Bool = false) -> TerminationStatus? {
         var status: Int32 = 0
         var found = waitpid(process, &status, waits ? 0 : WNOHANG)
         while found < 0, errno == EINTR { found = waitpid(process, &status, waits ? 0 : WNOHANG) }
@@ -39,7 +39,7 @@ package enum Spawn {
     /// Starts a program. A name without a slash is looked up in `PATH` if `searchesPath` is set. With its own
     /// process group, Ctrl-C on the terminal does not reach it. `connect` sets up its file descriptors.
     package static func start(
-        _ program: String, _ words: [String], environment: [String], searchesPath: Bool = false,
+        _ program: String, _ argv: [String], environment: [String], searchesPath: Bool = false,
         hasOwnGroup: Bool = true, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }
     ) throws(SystemError) -> pid_t {
         var actions = posix_spawn_file_actions_t()
@@ -61,7 +61,7 @@ package enum Spawn {
         let group = hasOwnGroup ? POSIX_SPAWN_SETPGROUP : 0
         posix_spawnattr_setflags(
             &attributes, Int16(POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSIGDEF | Int32(group)))
-        var arguments = words.map { strdup(cString($0)) } + [nil]
+        var arguments = argv.map { strdup(cString($0)) } + [nil]
         var variables = environment.map { strdup(cString($0)) } + [nil]
         defer { for pointer in arguments + variables { free(pointer) } }
         var child: pid_t = 0
@@ -75,12 +75,12 @@ package enum Spawn {
 
     /// Returns the path of this executable, so that children show its name in `ps`; `/proc/self/exe` if the
     /// file has been replaced.
-    package static func ownProgram() -> String {
+    package static func executablePath() -> String {
         let link = "/proc/self/exe"
         var path = [CChar](repeating: 0, count: 4096)
         let count = readlink(link, &path, path.count)
         guard count > 0, count < path.count else { return link }
-        let target = String(standingFor: path[..<count].map { UInt8(bitPattern: $0) })
+        let target = String(rawBytes: path[..<count].map { UInt8(bitPattern: $0) })
         return access(target, X_OK) == 0 ? target : link
     }
 
@@ -88,28 +88,28 @@ package enum Spawn {
     package static func inheritedEnvironment() -> [String] {
         guard let file = try? Files.open("/proc/self/environ", .read) else { return [] }
         let bytes = (try? Terminal.readAll(file.number, limit: 8 << 20)) ?? []
-        return bytes.split(separator: 0).map { String(standingFor: Array($0)) }
+        return bytes.split(separator: 0).map { String(rawBytes: Array($0)) }
     }
 }
 
 /// Both ends of a pipe, neither of which other children inherit.
 package struct Pipe: ~Copyable {
-    package let reading: Descriptor
-    package let writing: Descriptor
+    package let readEnd: Descriptor
+    package let writeEnd: Descriptor
 
     /// Creates a pipe. If several threads start processes, they must create pipes and spawn under one lock: a
     /// child spawned before `FD_CLOEXEC` is set would inherit both ends.
     package static func make() throws(SystemError) -> Pipe {
         var numbers: [Int32] = [-1, -1]
-        try attempt("pipe") { pipe(&numbers) }
-        let made = Pipe(reading: Descriptor(owning: numbers[0]), writing: Descriptor(owning: numbers[1]))
-        for number in numbers { try attempt("fcntl") { fcntl(number, F_SETFD, FD_CLOEXEC) } }
-        return made
+        try systemCall("pipe") { pipe(&numbers) }
+        let created = Pipe(readEnd: Descriptor(owning: numbers[0]), writeEnd: Descriptor(owning: numbers[1]))
+        for number in numbers { try systemCall("fcntl") { fcntl(number, F_SETFD, FD_CLOEXEC) } }
+        return created
     }
 
     /// Closes the write end and returns the read end, which the caller then owns.
-    package consuming func keepReading() -> Int32 { reading.release() }
+    package consuming func takeReadEnd() -> Int32 { readEnd.release() }
 
     /// Closes the read end and returns the write end, which the caller then owns.
-    package consuming func keepWriting() -> Int32 { writing.release() }
+    package consuming func takeWriteEnd() -> Int32 { writeEnd.release() }
 }

@@ -8,7 +8,7 @@ package enum Terminal {
     /// Whether the program continues after its standard output is closed, because its exit code is the
     /// result.
     // Set before any other thread starts.
-    nonisolated(unsafe) static var outlivesReaders = false
+    nonisolated(unsafe) static var continuesOnBrokenPipe = false
 
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
     package static func write(_ text: String, to descriptor: Int32) {
@@ -25,7 +25,7 @@ package enum Terminal {
             StatusLine.clear()
             // Use `_exit`: other threads may still be running, and no output is buffered.
             guard error.code != EPIPE else {
-                if outlivesReaders { return }
+                if continuesOnBrokenPipe { return }
                 _exit(ExitStatus.success.rawValue)
             }
             let failure = CommandFailure(unwritten: error)
@@ -37,7 +37,7 @@ package enum Terminal {
     /// Writes to standard output without exiting on failure, for callers that must release something first.
     /// Returns false if the reader has closed the pipe.
     @discardableResult
-    package static func offer(_ bytes: [UInt8]) throws(CommandFailure) -> Bool {
+    package static func tryWrite(_ bytes: [UInt8]) throws(CommandFailure) -> Bool {
         do throws(SystemError) {
             try writeAll(bytes, to: STDOUT_FILENO)
             return true
@@ -48,11 +48,13 @@ package enum Terminal {
     }
 
     /// Writes a status line to standard output, ignoring errors.
-    package static func tell(_ text: String) { try? writeAll((text + "\n").rawBytes, to: STDOUT_FILENO) }
+    package static func printStatus(_ text: String) {
+        try? writeAll((text + "\n").rawBytes, to: STDOUT_FILENO)
+    }
 
     /// Writes all of the bytes, blocking for as long as necessary.
     package static func writeAll(_ bytes: [UInt8], to descriptor: Int32) throws(SystemError) {
-        StatusLine.makeRoom(for: descriptor)
+        StatusLine.clearBeforeWriting(for: descriptor)
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
@@ -77,15 +79,15 @@ package enum Terminal {
     /// Reads a password from the terminal without echo, or from standard input.
     package static func readSecret(_ prompt: String) throws(CommandFailure) -> Password {
         var settings = termios()
-        let isTyped = tcgetattr(STDIN_FILENO, &settings) == 0
-        if isTyped {
+        let isTerminal = tcgetattr(STDIN_FILENO, &settings) == 0
+        if isTerminal {
             var quiet = settings
             quiet.c_lflag &= ~tcflag_t(ECHO)
             tcsetattr(STDIN_FILENO, TCSAFLUSH, &quiet)
             write(prompt + ": ", to: STDERR_FILENO)
         }
         defer {
-            if isTyped {
+            if isTerminal {
                 tcsetattr(STDIN_FILENO, TCSAFLUSH, &settings)
                 write("\n", to: STDERR_FILENO)
             }
@@ -93,8 +95,8 @@ package enum Terminal {
         var line: [UInt8] = []
         var byte: UInt8 = 0
         while line.count < 4_096 {
-            let count = try system("cannot read standard input") { () throws(SystemError) in
-                try attempt("read") { read(STDIN_FILENO, &byte, 1) }
+            let count = try withSystemErrors("cannot read standard input") { () throws(SystemError) in
+                try systemCall("read") { read(STDIN_FILENO, &byte, 1) }
             }
             if count == 0 || byte == 10 { break }
             line.append(byte)
@@ -107,7 +109,7 @@ package enum Terminal {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 65536)
         while true {
-            let count = try attempt("read") { read(descriptor, &chunk, chunk.count) }
+            let count = try systemCall("read") { read(descriptor, &chunk, chunk.count) }
             if count == 0 { return bytes }
             bytes.append(contentsOf: chunk[..<count])
             if bytes.count > limit { return nil }
@@ -137,7 +139,7 @@ package enum Terminal {
 
     /// Escapes control characters and invalid UTF-8, so that a value can't inject terminal escape sequences.
     package static func printable(_ bytes: [UInt8]) -> String {
-        guard let text = String(validating: bytes, as: UTF8.self), text.isText else {
+        guard let text = String(validating: bytes, as: UTF8.self), text.isValidUTF8 else {
             return bytes.map { byte in
                 (32..<127).contains(byte) && byte != 92
                     ? String(UnicodeScalar(byte)) : "\\x" + String(UInt16(byte) + 256, radix: 16).dropFirst()

@@ -9,21 +9,21 @@ func cString(_ text: String) -> [CChar] { text.rawBytes.map(CChar.init(bitPatter
 
 /// Opens a file for reading.
 package func openInput(_ path: String) throws(SystemError) -> Descriptor {
-    Descriptor(owning: try attempt("open") { open(cString(path), O_RDONLY | O_CLOEXEC) })
+    Descriptor(owning: try systemCall("open") { open(cString(path), O_RDONLY | O_CLOEXEC) })
 }
 
 /// A file that only its owner can read.
 package enum PrivateFile {
     /// Replaces the file atomically: it is never visible incomplete or with wider permissions.
     package static func write(_ text: String, to path: String) throws(SystemError) {
-        let part = path + ".part"
-        unlink(cString(part))
+        let temporaryPath = path + ".part"
+        unlink(cString(temporaryPath))
         let file = Descriptor(
-            owning: try attempt("open") {
-                open(cString(part), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+            owning: try systemCall("open") {
+                open(cString(temporaryPath), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
             })
         try Terminal.writeAll(text.rawBytes, to: file.number)
-        try attempt("rename") { rename(cString(part), cString(path)) }
+        try systemCall("rename") { rename(cString(temporaryPath), cString(path)) }
     }
 }
 
@@ -33,35 +33,35 @@ package struct OutputFile: ~Copyable {
     private let path: String
     private let descriptor: Descriptor
     /// The temporary path; nil if the output is written directly.
-    private var part: String?
+    private var temporaryPath: String?
 
     /// Data is flushed in chunks of this size, so that a node on the same disk does not wait for one large
     /// flush.
-    private static var pushBytes: Int { 512 << 10 }
+    private static var flushChunkBytes: Int { 512 << 10 }
 
     /// `-` is standard output. A symbolic link is kept, and its target is written.
     package init(_ path: String) throws(SystemError) {
         var status = stat()
         let isStandardOutput = Self.isStandardOutput(path)
-        let isThing =
+        let isSpecialFile =
             isStandardOutput || stat(cString(path), &status) == 0 && status.st_mode & S_IFMT != S_IFREG
-        let target = isThing ? path : Self.target(of: path)
-        let name = isThing ? path : target + ".part"
+        let target = isSpecialFile ? path : Self.target(of: path)
+        let name = isSpecialFile ? path : target + ".part"
         let mode = FilePermissions.forFile(at: name)
-        let number = try attempt("open") {
+        let number = try systemCall("open") {
             isStandardOutput ? dup(STDOUT_FILENO) : open(cString(name), O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         }
         let opened = Descriptor(owning: number)
         // The shell may have created the file, or an earlier release may have left it.
         FilePermissions.closeToOthers(descriptor: number)
-        if !isThing {
+        if !isSpecialFile {
             // Two commands that wrote the same file at once would mix their bytes.
-            let isTaken = flock(number, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
-            guard !isTaken, Self.isSame(name, number) else { throw SystemError(code: EBUSY, call: "flock") }
+            let isLocked = flock(number, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
+            guard !isLocked, Self.isSame(name, number) else { throw SystemError(code: EBUSY, call: "flock") }
             try opened.resize(to: 0)
         }
         self.path = target
-        part = isThing ? nil : name
+        temporaryPath = isSpecialFile ? nil : name
         descriptor = opened
     }
 
@@ -87,7 +87,7 @@ package struct OutputFile: ~Copyable {
         for _ in 0..<40 {
             let count = readlink(cString(path), &buffer, 4_096)
             guard count > 0 else { break }
-            let link = String(standingFor: buffer[..<count].map(UInt8.init(bitPattern:)))
+            let link = String(rawBytes: buffer[..<count].map(UInt8.init(bitPattern:)))
             path = link.hasPrefix("/") ? link : directory(of: path) + link
         }
         return path
@@ -99,26 +99,26 @@ package struct OutputFile: ~Copyable {
     }
 
     package func write(_ bytes: [UInt8]) throws(SystemError) {
-        guard part != nil else { return try Terminal.writeAll(bytes, to: descriptor.number) }
+        guard temporaryPath != nil else { return try Terminal.writeAll(bytes, to: descriptor.number) }
         var rest = bytes[...]
         while !rest.isEmpty {
-            try Terminal.writeAll(Array(rest.prefix(Self.pushBytes)), to: descriptor.number)
-            try Files.push(descriptor.number)
-            rest = rest.dropFirst(Self.pushBytes)
+            try Terminal.writeAll(Array(rest.prefix(Self.flushChunkBytes)), to: descriptor.number)
+            try Files.startWriteback(descriptor.number)
+            rest = rest.dropFirst(Self.flushChunkBytes)
         }
     }
 
     /// Completes the file. It is durable when this returns.
     package mutating func finish() throws(SystemError) {
         let number = descriptor.number
-        guard let part else {
+        guard let temporaryPath else {
             // Standard output may be a file. Pipes and most devices can't be synced.
             guard fsync(number) != 0, ![EINVAL, EROFS, ENOTSUP].contains(errno) else { return }
             throw SystemError(code: errno, call: "fsync")
         }
-        try attempt("fsync") { fsync(number) }
-        try attempt("rename") { rename(cString(part), cString(path)) }
-        self.part = nil
+        try systemCall("fsync") { fsync(number) }
+        try systemCall("rename") { rename(cString(temporaryPath), cString(path)) }
+        self.temporaryPath = nil
         let directory = open(cString(Self.directory(of: path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         // A drop directory may be written but not opened, and some file systems do not sync directories.
         guard directory >= 0 || errno != EACCES else { return }
@@ -127,5 +127,5 @@ package struct OutputFile: ~Copyable {
         throw SystemError(code: errno, call: "fsync")
     }
 
-    deinit { if let part { unlink(cString(part)) } }
+    deinit { if let temporaryPath { unlink(cString(temporaryPath)) } }
 }

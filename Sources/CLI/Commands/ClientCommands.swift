@@ -12,36 +12,38 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Coordination",
         subcommands: [
-            LockVerb.self, ElectVerb.self, SemaphoreVerb.self, LeaseCommands.self, QueueVerb.self,
-            BarrierVerb.self, GroupCommands.self, JobVerb.self,
+            LockSubcommand.self, ElectSubcommand.self, SemaphoreSubcommand.self, LeaseCommands.self,
+            QueueSubcommand.self,
+            BarrierSubcommand.self, GroupCommands.self, JobSubcommand.self,
         ]),
     CommandGroup(
-        name: "Work", subcommands: [WorkerVerb.self, TaskVerb.self, ScheduleVerb.self]),
+        name: "Work", subcommands: [WorkerSubcommand.self, TaskSubcommand.self, ScheduleSubcommand.self]),
     CommandGroup(
-        name: "Clocks", subcommands: [ClockVerb.self]),
+        name: "Clocks", subcommands: [ClockSubcommand.self]),
     CommandGroup(
         name: "Cluster",
         subcommands: [
-            DoctorVerb.self, StatusCommand.self, Members.self, LeaderCommand.self, Transfer.self,
-            GossipVerb.self, VerifyVerb.self,
-            SpecVerb.self, TransitionsVerb.self,
+            DoctorSubcommand.self, StatusCommand.self, Members.self, LeaderCommand.self, Transfer.self,
+            GossipSubcommand.self, VerifySubcommand.self,
+            SpecSubcommand.self, TransitionsSubcommand.self,
         ]),
     CommandGroup(
         name: "Access control",
         subcommands: [
-            LoginVerb.self, LogoutVerb.self, AuthVerb.self, UserVerb.self, RoleVerb.self, TokenVerb.self,
-            LimitVerb.self, QuotaVerb.self, AuditVerb.self,
+            LoginSubcommand.self, LogoutSubcommand.self, AuthSubcommand.self, UserSubcommand.self,
+            RoleSubcommand.self, TokenSubcommand.self,
+            RateLimitSubcommand.self, QuotaSubcommand.self, AuditSubcommand.self,
         ]),
     CommandGroup(
         name: "Messages and events",
         subcommands: [
-            SendVerb.self, SentVerb.self, InboxVerb.self, ParticipantCommands.self,
-            BroadcastVerb.self, EventsVerb.self,
+            SendSubcommand.self, SentSubcommand.self, InboxSubcommand.self, ParticipantCommands.self,
+            BroadcastSubcommand.self, EventsSubcommand.self,
         ]),
     CommandGroup(
         name: "Testing and benchmarking",
         subcommands: [
-            FaultVerb.self, DrillCommand.self, benchCommand, CheckCommand.self, SimulateCommand.self,
+            FaultSubcommand.self, DrillCommand.self, benchCommand, CheckCommand.self, SimulateCommand.self,
             ExploreCommand.self,
         ]),
 ]

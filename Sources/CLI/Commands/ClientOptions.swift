@@ -17,7 +17,7 @@ package struct ClientOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
             "The total timeout. Environment: PARLEY_TIMEOUT. (default: 5s)", valueName: "time"))
-    var timeout: TimeSpan?
+    var timeout: DurationArgument?
 
     @OptionGroup var encryption: TLSOptions
 
@@ -46,17 +46,17 @@ package struct ClientOptions: ParsableArguments {
     /// Creates a client from the options and the environment. `waiting` extends its timeout, for blocking
     /// requests.
     func client(
-        _ environment: Environment = .process, waiting: Instant.Span = .zero
+        _ environment: Environment = .process, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
         let nodes = try environment.endpoints(endpoints, tokenFile: tokenFile)
         let limit = try environment.value(timeout, "PARLEY_TIMEOUT")?.span ?? .seconds(5)
         guard limit > .zero else { throw .usage("--timeout must be greater than zero") }
-        return ClusterClient(endpoints: nodes, timeout: limit + waiting, carrier: CurlTransport())
+        return ClusterClient(endpoints: nodes, timeout: limit + waiting, transport: CurlTransport())
     }
 }
 
 /// Runs `body` and converts its `ClientError` to a `CommandFailure`.
-func calling<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure) -> Result {
+func withClientErrors<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure) -> Result {
     do throws(ClientError) {
         return try body()
     } catch {
@@ -71,10 +71,10 @@ func keyBytes(_ text: String) throws(CommandFailure) -> [UInt8] {
 }
 
 /// Prints a response body with exactly one trailing line feed.
-func printAnswer(_ body: [UInt8]) { Terminal.write(withLineEnd(body)) }
+func printResponse(_ body: [UInt8]) { Terminal.write(withTrailingNewline(body)) }
 
 /// Returns the bytes with exactly one trailing line feed.
-func withLineEnd(_ bytes: [UInt8]) -> [UInt8] {
+func withTrailingNewline(_ bytes: [UInt8]) -> [UInt8] {
     var line = bytes
     while line.last == 10 { line.removeLast() }
     return line + [10]

@@ -9,32 +9,33 @@ import Primitives
 /// Prints the records that a request returns, starting after the ID `after`, and keeps polling if `follows`
 /// is set. `line` formats a record, given a function that returns its escaped fields.
 func readLog(
-    _ call: Call, after: String?, most: Int, follows: Bool, _ connection: ClientOptions,
+    _ request: ParleyRequest, after: String?, limit: Int, follows: Bool, _ connection: ClientOptions,
     line: ((String) -> String) -> String
 ) throws(CommandFailure) {
     var client = try connection.client(waiting: .seconds(20))
     var poller = try LongPoller(connection)
-    var (last, left) = (after, most)
-    while left > 0 {
+    var (last, remaining) = (after, limit)
+    while remaining > 0 {
         // Fetch the existing records; if there are none, wait for the next one.
-        var found: [JSONValue] = []
-        for (most, wait) in [(min(left, 500), "0s"), (1, LongPoller.waitParameter)] where found.isEmpty {
+        var records: [JSONValue] = []
+        for (limit, wait) in [(min(remaining, 500), "0s"), (1, LongPoller.waitParameter)]
+        where records.isEmpty {
             guard wait == "0s" || follows else { return }
-            var part = call
-            part.query += given(("max", "\(most)"), ("wait", wait), ("after", last))
-            let asked = part
+            var page = request
+            page.query += queryItems(("max", "\(limit)"), ("wait", wait), ("after", last))
+            let sentRequest = page
             let body =
                 follows
-                ? try poller.poll(asked).body
-                : try calling { () throws(ClientError) in try client.succeed(asked).body }
-            found = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
+                ? try poller.poll(sentRequest).body
+                : try withClientErrors { () throws(ClientError) in try client.sendChecked(sentRequest).body }
+            records = body.split(separator: 10).compactMap { try? JSONValue(parsing: Array($0)) }
                 .filter { $0["hb"] == nil }
         }
-        for record in found {
+        for record in records {
             show(record, connection, line)
             guard let id = record.text("id") else { continue }
             last = id
-            left -= 1
+            remaining -= 1
         }
     }
 }

@@ -7,18 +7,18 @@ import Primitives
 /// its full time there; after a failure the next node is tried.
 struct LongPoller {
     /// How long a node holds one poll. A node that stays silent for `--timeout` beyond that has failed.
-    static let wait = Instant.Span.seconds(5)
+    static let wait = Instant.TimeAmount.seconds(5)
     /// ``wait`` as a query parameter.
     static let waitParameter = "\(wait.milliseconds)ms"
 
     private let transport = CurlTransport()
-    private let timeout: Instant.Span
+    private let timeout: Instant.TimeAmount
     private var reconnection: Reconnection
     /// One client for each node, which remembers that node's `Retry-After`.
     private var clients: [Endpoint: ClusterClient<CurlTransport>] = [:]
 
     /// `wait` is the longest wait of its polls.
-    init(_ connection: ClientOptions, wait: Instant.Span = LongPoller.wait) throws(CommandFailure) {
+    init(_ connection: ClientOptions, wait: Instant.TimeAmount = LongPoller.wait) throws(CommandFailure) {
         let client = try connection.client()
         timeout = client.timeout + wait
         reconnection = Reconnection(
@@ -27,23 +27,25 @@ struct LongPoller {
 
     /// Sends a read until a node responds to it, or `deadline` has passed. Throws if it is rejected.
     mutating func poll(
-        _ call: Call, until deadline: ContinuousClock.Instant? = nil
-    ) throws(CommandFailure) -> Answer {
+        _ request: ParleyRequest, until deadline: ContinuousClock.Instant? = nil
+    ) throws(CommandFailure) -> ParleyResponse {
         while true {
             let endpoint = reconnection.endpoint
             var client =
                 clients[endpoint]
-                ?? ClusterClient(endpoints: [endpoint], timeout: timeout, carrier: transport)
+                ?? ClusterClient(endpoints: [endpoint], timeout: timeout, transport: transport)
             defer { clients[endpoint] = client }
             let failure: ClientError
             do throws(ClientError) {
-                let answer = try client.succeed(call)
+                let response = try client.sendChecked(request)
                 reconnection.succeeded()
-                return answer
+                return response
             } catch { failure = error }
             if case .refused(let problem) = failure, !problem.isTransient { throw CommandFailure(failure) }
             let reason = "\(failure)".trimmingPrefix("\(reconnection.endpoint): ")
-            let pauses = try calling { () throws(ClientError) in try reconnection.failed(String(reason)) }
+            let pauses = try withClientErrors { () throws(ClientError) in
+                try reconnection.failed(String(reason))
+            }
             guard pauses else { continue }
             if let deadline, deadline <= .now { throw CommandFailure(failure) }
             pauseBeforeReconnecting()

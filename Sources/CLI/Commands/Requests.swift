@@ -13,22 +13,22 @@ struct PageOptions: ParsableArguments {
     @Option(help: ArgumentHelp("Continue a list from this cursor.", valueName: "cursor")) var cursor: String?
 
     var query: [(name: String, value: String?)] {
-        given(("limit", limit.map { "\($0)" }), ("cursor", cursor))
+        queryItems(("limit", limit.map { "\($0)" }), ("cursor", cursor))
     }
 }
 
 /// Returns the non-nil values as query parameters.
-func given(_ texts: (String, String?)...) -> [(name: String, value: String?)] {
+func queryItems(_ texts: (String, String?)...) -> [(name: String, value: String?)] {
     texts.compactMap { name, text in text.map { (name, $0) } }
 }
 
 /// Returns the non-nil durations as query parameters.
-func pairs(_ spans: (String, TimeSpan?)...) -> [(name: String, value: String?)] {
+func durationQueryItems(_ spans: (String, DurationArgument?)...) -> [(name: String, value: String?)] {
     spans.compactMap { name, span in span.map { (name, "\($0.span.milliseconds)ms") } }
 }
 
 /// The bytes of an argument, or of standard input for `-`.
-func input(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
+func readArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
     guard text == "-" else { return text.rawBytes }
     do throws(SystemError) {
         if let bytes = try Terminal.readAll(STDIN_FILENO, limit: limit) { return bytes }
@@ -37,33 +37,34 @@ func input(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UIn
 }
 
 /// Like ``readArgument(_:limit:)``, for JSON: removes a leading byte order mark.
-func document(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
-    try withoutMark(try input(text, limit: limit), text == "-" ? "standard input" : "the argument")
+func readJSONArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailure) -> [UInt8] {
+    try removingByteOrderMark(
+        try readArgument(text, limit: limit), text == "-" ? "standard input" : "the argument")
 }
 
 /// Removes a leading UTF-8 byte order mark. Rejects UTF-16 with an error that names the encoding.
-func withoutMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [UInt8] {
+func removingByteOrderMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [UInt8] {
     // Every valid input starts with an ASCII character.
-    let isWide =
+    let isUTF16 =
         bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) || bytes.prefix(2).contains(0)
-    guard !isWide else { throw CommandFailure(.failure, "\(source) is UTF-16: save it as UTF-8") }
+    guard !isUTF16 else { throw CommandFailure(.failure, "\(source) is UTF-16: save it as UTF-8") }
     return bytes.starts(with: [0xef, 0xbb, 0xbf]) ? Array(bytes.dropFirst(3)) : bytes
 }
 
-extension Call {
+extension ParleyRequest {
     /// Creates a request with a JSON body.
     static func json(
         _ method: String, _ path: String, query: [(name: String, value: String?)] = [], _ json: [UInt8]
-    ) -> Call {
-        Call(method, path, query: query, fields: [("Content-Type", "application/json")], body: json)
+    ) -> ParleyRequest {
+        ParleyRequest(method, path, query: query, headers: [("Content-Type", "application/json")], body: json)
     }
 }
 
 /// Sends a request and prints the response.
-func show(
-    _ call: Call, _ connection: ClientOptions, waiting: Instant.Span = .zero
+func sendAndPrint(
+    _ request: ParleyRequest, _ connection: ClientOptions, waiting: Instant.TimeAmount = .zero
 ) throws(CommandFailure) {
     var client = try connection.client(waiting: waiting)
-    let answer = try calling { () throws(ClientError) in try client.succeed(call) }
-    printAnswer(answer.body)
+    let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+    printResponse(response.body)
 }

@@ -22,34 +22,40 @@ struct Table {
     /// The field by which the summary line groups the items.
     var state = "state"
     /// The labels for boolean values.
-    var words = (yes: "yes", no: "no")
+    var booleanLabels = (yes: "yes", no: "no")
     /// The field that holds the items.
     var items = "items"
     /// Whether the list is paginated.
     var hasPages = true
 
     /// The maximum number of rows shown; the summary counts all items.
-    private static let most = 1_000
+    private static let maxRows = 1_000
 
     /// Prints all items, or the page that `page` selects.
     func print(
-        _ call: Call, _ page: PageOptions?, _ connection: ClientOptions, waiting: Instant.Span = .zero
+        _ request: ParleyRequest, _ page: PageOptions?, _ connection: ClientOptions,
+        waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) {
         var client = try connection.client(waiting: waiting)
         var (rows, total, cursor) = ([columns.map(\.title)], 0, page?.cursor)
         var counts: [(state: String, count: Int)] = []
         repeat {
-            var part = call
-            if hasPages { part.query += given(("limit", "\(page?.limit ?? Self.most)"), ("cursor", cursor)) }
-            let asked = part
-            let json = try calling { () throws(ClientError) in try client.succeed(asked).json() }
+            var pageRequest = request
+            if hasPages {
+                pageRequest.query += queryItems(
+                    ("limit", "\(page?.limit ?? Self.maxRows)"), ("cursor", cursor))
+            }
+            let sentRequest = pageRequest
+            let json = try withClientErrors { () throws(ClientError) in
+                try client.sendChecked(sentRequest).json()
+            }
             for item in json.items(items) ?? [] {
                 total += 1
-                if total <= Self.most { rows.append(columns.map { cell(item, $0.path) }) }
+                if total <= Self.maxRows { rows.append(columns.map { cell(item, $0.path) }) }
                 guard item[state] != nil else { continue }
                 let text = cell(item, state)
-                if let place = counts.firstIndex(where: { $0.state == text }) {
-                    counts[place].count += 1
+                if let index = counts.firstIndex(where: { $0.state == text }) {
+                    counts[index].count += 1
                 } else {
                     counts.append((text, 1))
                 }
@@ -57,7 +63,7 @@ struct Table {
             cursor = json.text("next")
         } while cursor != nil && page?.limit == nil
         var text = total > 0 ? Terminal.table(rows) : ""
-        if total > Self.most { text += "… and \(total - Self.most) more: use --json to see all\n" }
+        if total > Self.maxRows { text += "… and \(total - Self.maxRows) more: use --json to see all\n" }
         text += total == 0 ? "no \(noun)s" : "\(total) \(noun)\(total == 1 ? "" : "s")"
         let parts = counts.map { "\($0.count) \($0.state)" }
         if !parts.isEmpty { text += ": " + parts.joined(separator: ", ") }
@@ -73,14 +79,14 @@ struct Table {
         guard let value = parent[name] else {
             return parent.bytes(name).map { Terminal.printable($0) } ?? "-"
         }
-        if name.hasSuffix("_ms"), let milliseconds = value.double { return readable(milliseconds) }
+        if name.hasSuffix("_ms"), let milliseconds = value.double { return formatDuration(milliseconds) }
         return text(value)
     }
 
     private func text(_ value: JSONValue) -> String {
         switch value {
         case .null: "-"
-        case .bool(let value): value ? words.yes : words.no
+        case .bool(let value): value ? booleanLabels.yes : booleanLabels.no
         case .string(let text): text.isEmpty ? "-" : Terminal.printable(Array(text.utf8))
         case .array(let elements): elements.isEmpty ? "-" : elements.map(text).joined(separator: ",")
         default: Terminal.printable(value.serialized())
@@ -90,15 +96,15 @@ struct Table {
 
 /// Sends a list request, and prints the response as a table or as JSON.
 func list(
-    _ call: Call, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
-    page: PageOptions? = nil, waiting: Instant.Span = .zero
+    _ request: ParleyRequest, as table: Table, _ output: TableOptions, _ connection: ClientOptions,
+    page: PageOptions? = nil, waiting: Instant.TimeAmount = .zero
 ) throws(CommandFailure) {
     if !connection.json, output.table || Terminal.isInteractive {
-        return try table.print(call, page, connection, waiting: waiting)
+        return try table.print(request, page, connection, waiting: waiting)
     }
-    var plain = call
+    var plain = request
     plain.query += page?.query ?? []
-    try show(plain, connection, waiting: waiting)
+    try sendAndPrint(plain, connection, waiting: waiting)
 }
 
 extension Table {
@@ -107,7 +113,7 @@ extension Table {
         columns: [
             ("LOCK", "name"), ("HELD", "held"), ("OWNER", "holder.owner"), ("LEFT", "holder.remaining_ms"),
             ("HOLDERS", "holder_count"), ("WAITING", "queue_length"),
-        ], state: "held", words: ("held", "free"))
+        ], state: "held", booleanLabels: ("held", "free"))
     static let elections = Table(
         noun: "election",
         columns: [
@@ -143,7 +149,7 @@ extension Table {
         columns: [
             ("GROUP", "name"), ("PARTITIONS", "partitions"), ("STRATEGY", "strategy"),
             ("GENERATION", "generation"), ("SETTLED", "settled"), ("MOVING", "moving"),
-        ], state: "settled", words: ("settled", "moving"))
+        ], state: "settled", booleanLabels: ("settled", "moving"))
     static let tasks = Table(
         noun: "task",
         columns: [
@@ -213,7 +219,7 @@ extension Table {
             ("TOKEN", "id"), ("USER", "user"), ("NAME", "name"), ("ROLES", "roles"), ("PREFIX", "prefix"),
             ("ENDS", "expires_at"),
         ])
-    static let opinions = Table(
+    static let gossipMembers = Table(
         noun: "node",
         columns: [
             ("NODE", "name"), ("STATE", "state"), ("FOR", "since_ms"), ("SUSPECTED BY", "suspected_by"),

@@ -31,7 +31,7 @@ struct Parley: ParsableCommand {
               5  the cluster is unavailable, or the outcome of a write or a check is unknown
             The exit code of a command run by lock, elect, semaphore or worker --once is passed on.
             """,
-        version: parleyVersion, subcommands: [GuardianCommand.self],
+        version: parleyVersion, subcommands: [ReaperSubcommand.self],
         groupedSubcommands: [
             CommandGroup(
                 name: "Nodes",

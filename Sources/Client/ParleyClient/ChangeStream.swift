@@ -16,62 +16,62 @@ public final class ChangeStream {
     }
 
     /// How one request ended.
-    private enum Leg {
+    private enum RequestOutcome {
         /// The node served it; the next request goes to the same node.
-        case went
+        case completed
         /// The node failed, or is stopping.
         case failed(String)
         /// The node rejected the request, or ended the stream with an error.
         case rejected(Problem)
         /// The caller has stopped the stream.
-        case enough
+        case stopped
     }
 
     private var http = HTTPClient(files: .ofProcess)
     private let endpoints: [Endpoint]
-    private let timeout: Instant.Span
-    private let call: Call
+    private let timeout: Instant.TimeAmount
+    private let baseRequest: ParleyRequest
     /// Whether the stream reports a lock's states, always starting with the current one.
-    private let isOfStates: Bool
+    private let watchesLockState: Bool
     /// The first revision not yet delivered; nil while the stream must start with a snapshot.
-    private var next: UInt64?
+    private var nextRevision: UInt64?
     /// The `wait` of the next request. A node that has not ended its response `timeout` later has failed.
-    private var part = ChangeStream.shortPart
+    private var waitTime = ChangeStream.shortWait
     /// Whether the caller has already reached the cluster, so that even the first connection is retried
     /// indefinitely.
     package var isEstablished = false
 
-    private static let shortPart = Instant.Span.seconds(5)
-    private static let snapshotPart = Instant.Span.seconds(25)
-    private static let longestPart = Instant.Span.seconds(300)
+    private static let shortWait = Instant.TimeAmount.seconds(5)
+    private static let snapshotWait = Instant.TimeAmount.seconds(25)
+    private static let maxWait = Instant.TimeAmount.seconds(300)
     private static let lineLimit = 64 << 20
 
     /// Watches the keys that `query` selects, as in `GET /watch`. Starts at `revision`, or with the current
     /// items if it is nil. The stream fails after all endpoints have failed for `timeout`.
     public init(
         _ query: [(name: String, value: String?)], from revision: UInt64?, endpoints: [Endpoint],
-        timeout: Instant.Span
+        timeout: Instant.TimeAmount
     ) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         self.endpoints = endpoints
         self.timeout = timeout
-        call = Call("GET", "/watch", query: query)
-        next = revision
-        if revision == nil { part = Self.snapshotPart }
-        isOfStates = false
+        baseRequest = ParleyRequest("GET", "/watch", query: query)
+        nextRevision = revision
+        if revision == nil { waitTime = Self.snapshotWait }
+        watchesLockState = false
     }
 
     /// Watches the state of a lock or an election. After a reconnection the stream starts with the current
     /// state, so states may be repeated or skipped, but the latest is always delivered.
     public init(
-        statesOf kind: SeatKind, _ name: String, endpoints: [Endpoint], timeout: Instant.Span
+        statesOf kind: LockKind, _ name: String, endpoints: [Endpoint], timeout: Instant.TimeAmount
     ) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         precondition(kind != .semaphore, "semaphores have no streams")
         self.endpoints = endpoints
         self.timeout = timeout
-        call = Call("GET", Call.path(kind.path, name, "/watch"))
-        isOfStates = true
+        baseRequest = ParleyRequest("GET", ParleyRequest.path(kind.path, name, "/watch"))
+        watchesLockState = true
     }
 
     /// Passes each line to `body` until it returns false. Calls `pause` between rounds in which all endpoints
@@ -96,14 +96,14 @@ public final class ChangeStream {
         while true {
             let endpoint = reconnection.endpoint
             let token = endpoint.token
-            let leg = try run(at: endpoint.with(token: token)) { line in
+            let outcome = try run(at: endpoint.with(token: token)) { line in
                 reconnection.succeeded()
                 endpoint.tokenSource?.markAccepted()
                 return body(line)
             }
-            switch leg {
-            case .enough: return
-            case .went: break
+            switch outcome {
+            case .stopped: return
+            case .completed: break
             case .failed(let reason): if try reconnection.failed(reason) { pause() }
             case .rejected(let problem) where problem.isTransient:
                 let hasTriedAll = try reconnection.failed("\(problem)")
@@ -121,30 +121,32 @@ public final class ChangeStream {
     }
 
     /// Sends one request and reads its lines.
-    private func run(at endpoint: Endpoint, _ body: (Line) -> Bool) throws(ClientError) -> Leg {
-        var call = call
-        call.query.append(("wait", "\(part.milliseconds)ms"))
-        if !isOfStates { call.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil)) }
-        var request = HTTPCall("GET", endpoint.url + call.target)
+    private func run(at endpoint: Endpoint, _ body: (Line) -> Bool) throws(ClientError) -> RequestOutcome {
+        var watchRequest = baseRequest
+        watchRequest.query.append(("wait", "\(waitTime.milliseconds)ms"))
+        if !watchesLockState {
+            watchRequest.query.append(nextRevision.map { ("from", "\($0)") } ?? ("snapshot", nil))
+        }
+        var request = CurlRequest("GET", endpoint.url + watchRequest.target)
         request.headers += endpoint.credentials
-        request.timeout = part + min(timeout, Self.shortPart)
+        request.timeout = waitTime + min(timeout, Self.shortWait)
         var input: [UInt8] = []
-        var end: Result<Leg, ClientError>?
+        var end: Result<RequestOutcome, ClientError>?
         var lastLine: ContinuousClock.Instant?
-        let first = next
+        let first = nextRevision
         var hasData = false
         // A snapshot or a revision that did not fit into this request needs a longer one.
         defer {
-            if next != first {
-                part = Self.shortPart
+            if nextRevision != first {
+                waitTime = Self.shortWait
             } else if hasData {
-                part = min(part * 4, Self.longestPart)
+                waitTime = min(waitTime * 4, Self.maxWait)
             }
         }
-        let response: HTTPAnswer
+        let response: CurlResponse
         do throws(CurlError) {
-            response = try http.perform(request) { code, piece in
-                input.append(contentsOf: piece)
+            response = try http.perform(request) { code, chunk in
+                input.append(contentsOf: chunk)
                 guard code == 200 else { return input.count < 1 << 20 }
                 var start = 0
                 while end == nil, let lineEnd = input[start...].firstIndex(of: UInt8(ascii: "\n")) {
@@ -161,7 +163,7 @@ public final class ChangeStream {
                 }
                 input.removeFirst(start)
                 // A long request would notice a silent node late.
-                if end == nil, part > Self.shortPart, next != first { end = .success(.went) }
+                if end == nil, waitTime > Self.shortWait, nextRevision != first { end = .success(.completed) }
                 return end == nil && input.count < Self.lineLimit
             }
         } catch {
@@ -169,36 +171,38 @@ public final class ChangeStream {
             guard error.kind == .timedOut else { return .failed(error.reason) }
             // The time may have been spent in `body`.
             let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
-            return isBusy ? .went : .failed("the node is silent")
+            return isBusy ? .completed : .failed("the node is silent")
         }
         if response.status == 200 {
-            return lastLine == nil ? .failed("the stream ended without a line") : .went
+            return lastLine == nil ? .failed("the stream ended without a line") : .completed
         }
         let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
         return .rejected(
-            Problem(Answer(status: response.status, fields: fields, body: input, endpoint: endpoint)))
+            Problem(ParleyResponse(status: response.status, headers: fields, body: input, endpoint: endpoint))
+        )
     }
 
     /// Passes a line on, unless it is an error. Returns how the request ends, or nil if it goes on.
     private func handle(
         _ line: Line, from endpoint: Endpoint, _ body: (Line) -> Bool
-    ) -> Result<Leg, ClientError>? {
+    ) -> Result<RequestOutcome, ClientError>? {
         if let problem = line.json["error"] {
             let status = Int(problem.number("status") ?? 0)
-            let answer = Answer(status: status, fields: [], body: problem.serialized(), endpoint: endpoint)
-            return .success(.rejected(Problem(answer)))
+            let response = ParleyResponse(
+                status: status, headers: [], body: problem.serialized(), endpoint: endpoint)
+            return .success(.rejected(Problem(response)))
         }
         let wantsMore = body(line)
-        note(line.json)
-        guard wantsMore else { return .success(.enough) }
+        recordPosition(line.json)
+        guard wantsMore else { return .success(.stopped) }
         return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
     }
 
     /// Records the stream's position.
-    private func note(_ json: JSONValue) {
-        if let bookmark = json.number("bookmark") { next = max(next ?? 0, bookmark + 1) }
+    private func recordPosition(_ json: JSONValue) {
+        if let bookmark = json.number("bookmark") { nextRevision = max(nextRevision ?? 0, bookmark + 1) }
         if let revision = json.number("revision"), json["events"] != nil, json["more"] == nil {
-            next = revision + 1
+            nextRevision = revision + 1
         }
     }
 }
@@ -206,7 +210,7 @@ public final class ChangeStream {
 extension ClusterClient {
     /// Returns the store's current revision. A stream that starts at the next one misses nothing.
     public mutating func revision() throws(ClientError) -> UInt64 {
-        let answer = try succeed(Call("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
-        return try answer.json().need("revision", in: answer)
+        let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
+        return try response.json().requiredNumber("revision", in: response)
     }
 }

@@ -15,7 +15,7 @@ public struct Problem: Sendable, CustomStringConvertible {
     /// The raw response body.
     public var body: [UInt8]
     /// The response's `Retry-After`.
-    public var retryAfter: Instant.Span?
+    public var retryAfter: Instant.TimeAmount?
 
     /// A one-line, human-readable description.
     public var description: String {

@@ -40,45 +40,46 @@ public struct NodeReport: Sendable {
     /// Why the node has no quorum, including the members that it cannot reach; nil if it has one.
     public var quorumFailure: String?
     /// The response time.
-    public var elapsed: Instant.Span
+    public var elapsed: Instant.TimeAmount
 }
 
 extension ClusterClient {
     /// Returns the leader. Throws ``ClientError/unavailable(_:_:)`` if no node knows one.
     public mutating func leader() throws(ClientError) -> Leader {
-        let answer = try succeed(Call("GET", "/leader"))
-        let json = try answer.json()
+        let response = try sendChecked(ParleyRequest("GET", "/leader"))
+        let json = try response.json()
         guard let name = json.text("name") else {
-            throw .malformed("the leader's name is missing", answer.endpoint)
+            throw .malformed("the leader's name is missing", response.endpoint)
         }
         return Leader(
-            name: name, url: json.text("url") ?? "", term: Term(json.number("term") ?? 0), body: answer.body)
+            name: name, url: json.text("url") ?? "", term: Term(json.number("term") ?? 0), body: response.body
+        )
     }
 
     /// Returns one node's member list, and the raw response body.
     public mutating func members(
         consistency: Consistency = .linearizable
     ) throws(ClientError) -> (items: [JSONValue], body: [UInt8]) {
-        var call = Call("GET", "/members")
-        if consistency != .linearizable { call.query.append(("consistency", consistency.rawValue)) }
-        let answer = try succeed(call)
-        guard let items = try answer.json().items("items") else {
-            throw .malformed("the items are missing", answer.endpoint)
+        var request = ParleyRequest("GET", "/members")
+        if consistency != .linearizable { request.query.append(("consistency", consistency.rawValue)) }
+        let response = try sendChecked(request)
+        guard let items = try response.json().items("items") else {
+            throw .malformed("the items are missing", response.endpoint)
         }
-        return (items, answer.body)
+        return (items, response.body)
     }
 
     /// Returns the leader's member list, which alone includes replication progress; nil if the leader does
     /// not respond.
-    public mutating func leadersMembers(among members: [JSONValue]) -> [JSONValue]? {
+    public mutating func membersFromLeader(among members: [JSONValue]) -> [JSONValue]? {
         let leader = members.first { $0.text("state") == "leader" }?.text("url").flatMap {
             Endpoint($0)?.with(credentialsOf: endpoints[0])
         }
-        let call = Call("GET", "/members", query: [("consistency", "stale")])
+        let request = ParleyRequest("GET", "/members", query: [("consistency", "stale")])
         // The leader's URL may be reachable only by its peers.
         for endpoint in (leader.map { [$0] } ?? []) + endpoints {
-            guard case .answered(let answer) = ask(call, at: endpoint, within: .seconds(1)),
-                answer.status == 200, let items = try? answer.json().items("items"),
+            guard case .answered(let response) = send(request, to: endpoint, within: .seconds(1)),
+                response.status == 200, let items = try? response.json().items("items"),
                 items.contains(where: { $0.number("match_index") != nil })
             else { continue }
             return items
@@ -91,10 +92,10 @@ extension ClusterClient {
     public mutating func transferLeadership(to name: String?) throws(ClientError) -> (
         from: String, to: String, term: UInt64, body: [UInt8]
     ) {
-        let answer = try succeed(
-            Call("POST", "/leader/transfer", query: name.map { [("to", $0)] } ?? [], body: []))
-        let json = try answer.json()
-        return (json.text("from") ?? "", json.text("to") ?? "", json.number("term") ?? 0, answer.body)
+        let response = try sendChecked(
+            ParleyRequest("POST", "/leader/transfer", query: name.map { [("to", $0)] } ?? [], body: []))
+        let json = try response.json()
+        return (json.text("from") ?? "", json.text("to") ?? "", json.number("term") ?? 0, response.body)
     }
 
     /// Queries each endpoint and each member in turn for its own status. Throws only if no node responds.
@@ -109,9 +110,9 @@ extension ClusterClient {
                 nodes.append(NodeStatus(name: member.text("name") ?? "", endpoint: endpoint))
             }
         }
-        let strangers = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
-        nodes += strangers.map { NodeStatus(name: "", endpoint: $0) }
-        for place in nodes.indices { report(into: &nodes[place]) }
+        let unlisted = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
+        nodes += unlisted.map { NodeStatus(name: "", endpoint: $0) }
+        for index in nodes.indices { report(into: &nodes[index]) }
         nodes = merged(nodes)
         guard nodes.contains(where: { $0.report != nil }) else {
             throw .unavailable(
@@ -122,24 +123,24 @@ extension ClusterClient {
 
     private mutating func report(into node: inout NodeStatus) {
         let start = ContinuousClock.now
-        let call = Call("GET", "/cluster", query: [("consistency", "stale")])
-        let attempt = askWithRetries(call, at: node.endpoint)
+        let request = ParleyRequest("GET", "/cluster", query: [("consistency", "stale")])
+        let attempt = sendWithRetries(request, to: node.endpoint)
         let elapsed = (ContinuousClock.now - start).span
         switch attempt {
         case .failed(let reason, _): node.failure = reason
-        case .answered(let answer):
+        case .answered(let response):
             let json: JSONValue
             do throws(ClientError) {
-                json = try answer.json()
+                json = try response.json()
             } catch {
                 node.failure = "\(error)"
                 return
             }
-            guard answer.status == 200 else {
-                node.failure = Problem(answer).description
+            guard response.status == 200 else {
+                node.failure = Problem(response).description
                 return
             }
-            if let name = answer.field("parley-node") { node.name = name }
+            if let name = response.header("parley-node") { node.name = name }
             node.report = NodeReport(
                 term: json.number("term"), leader: json.text("leader"), revision: json.number("revision"),
                 commitIndex: json.number("commit_index"), health: json.text("health"),
@@ -152,9 +153,9 @@ extension ClusterClient {
         var seen: [NodeStatus] = []
         for node in nodes {
             if !node.name.isEmpty, node.report != nil,
-                let place = seen.firstIndex(where: { $0.name == node.name })
+                let index = seen.firstIndex(where: { $0.name == node.name })
             {
-                if seen[place].report == nil { seen[place] = node }
+                if seen[index].report == nil { seen[index] = node }
             } else {
                 seen.append(node)
             }

@@ -5,23 +5,23 @@ public import Primitives
 ///
 /// All methods block. A write that may have been applied is retried only if it is marked
 /// ``ParleyRequest/isIdempotent``; otherwise it throws ``ClientError/unknownOutcome(_:requestID:)``.
-public struct ClusterClient<Carrier: Transport> {
+public struct ClusterClient<ClientTransport: Transport> {
     /// The endpoints, in the order in which they are tried.
     public let endpoints: [Endpoint]
     /// The total timeout of a request, across all endpoints.
-    public var timeout: Instant.Span
+    public var timeout: Instant.TimeAmount
 
-    private var carrier: Carrier
+    private var transport: ClientTransport
     /// The index of the endpoint to try first: the one that responded last.
     private var preferred = 0
     private var throttle: Throttle?
 
     /// Creates a client without connecting. `endpoints` must not be empty.
-    public init(endpoints: [Endpoint], timeout: Instant.Span, carrier: Carrier) {
+    public init(endpoints: [Endpoint], timeout: Instant.TimeAmount, transport: ClientTransport) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         self.endpoints = endpoints
         self.timeout = timeout
-        self.carrier = carrier
+        self.transport = transport
     }
 
     /// Sends the request and returns the first response with a status below 500. Follows one 307 redirect,
@@ -32,78 +32,81 @@ public struct ClusterClient<Carrier: Transport> {
     ///
     /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 if the endpoints'
     /// ``TokenSource`` has a new token.
-    public mutating func perform(_ call: Call) throws(ClientError) -> Answer {
-        try retrying(call, as: endpoints[preferred]) { client, call, timeout throws(ClientError) in
-            try client.tryEndpoints(call, within: timeout)
+    public mutating func perform(_ request: ParleyRequest) throws(ClientError) -> ParleyResponse {
+        try retrying(request, as: endpoints[preferred]) { client, request, timeout throws(ClientError) in
+            try client.tryEndpoints(request, within: timeout)
         }
     }
 
     /// Like ``send(_:to:)``, but retries a 429 and a 401 as ``perform(_:)`` does.
-    public mutating func askWithRetries(_ call: Call, at endpoint: Endpoint) -> Attempt {
-        var failure: Attempt?
+    public mutating func sendWithRetries(_ request: ParleyRequest, to endpoint: Endpoint) -> TransportResult {
+        var failure: TransportResult?
         do throws(ClientError) {
-            let answer = try retrying(call, as: endpoint) { client, call, timeout throws(ClientError) in
-                let attempt = client.ask(call, at: endpoint, within: timeout)
-                if case .answered(let answer) = attempt { return answer }
+            let response = try retrying(request, as: endpoint) {
+                client, request, timeout throws(ClientError) in
+                let attempt = client.send(request, to: endpoint, within: timeout)
+                if case .answered(let response) = attempt { return response }
                 failure = attempt
                 throw .unavailable("no response", nil)
             }
-            return .answered(answer)
+            return .answered(response)
         } catch { return failure ?? .failed(reason: "\(error)", mayHaveArrived: false) }
     }
 
     private mutating func retrying(
-        _ call: Call, as endpoint: Endpoint,
-        _ send: (inout Self, Call, Instant.Span) throws(ClientError) -> Answer
-    ) throws(ClientError) -> Answer {
+        _ request: ParleyRequest, as endpoint: Endpoint,
+        _ operation: (inout Self, ParleyRequest, Instant.TimeAmount) throws(ClientError) -> ParleyResponse
+    ) throws(ClientError) -> ParleyResponse {
         // A request with its own credentials does not use the endpoint's.
-        let usesToken = !call.fields.contains { $0.name == "Authorization" }
+        let usesToken = !request.headers.contains { $0.name == "Authorization" }
         var policy = RetryPolicy(timeout: timeout, tokenSource: usesToken ? endpoint.tokenSource : nil)
-        var next = (call: call, timeout: timeout)
-        if let throttle, let delay = throttle.delay(for: call) {
-            guard policy.wait(delay) else { return throttle.answer }
-            next = (policy.shortened(call), policy.remaining)
+        var next = (call: request, timeout: timeout)
+        if let throttle, let delay = throttle.delay(for: request) {
+            guard policy.wait(delay) else { return throttle.response }
+            next = (policy.shortened(request), policy.remaining)
         }
         while true {
-            defer { next = (policy.shortened(call), policy.remaining) }
-            let answer: Answer
-            do throws(ClientError) { answer = try send(&self, next.call, next.timeout) } catch {
+            defer { next = (policy.shortened(request), policy.remaining) }
+            let response: ParleyResponse
+            do throws(ClientError) { response = try operation(&self, next.call, next.timeout) } catch {
                 guard policy.shouldRetry(after: error) else { throw error }
                 continue
             }
-            switch policy.decide(after: answer) {
+            switch policy.decide(after: response) {
             case .retry: continue
-            case .awaitingToken: throw .unavailable("the token was rejected", Problem(answer))
+            case .awaitingToken: throw .unavailable("the token was rejected", Problem(response))
             case .done:
-                throttle = Throttle(call, answer) ?? throttle
-                return answer
+                throttle = Throttle(request, response) ?? throttle
+                return response
             }
         }
     }
 
     private mutating func tryEndpoints(
-        _ call: Call, within timeout: Instant.Span
-    ) throws(ClientError) -> Answer {
-        var failover = Failover(call)
+        _ request: ParleyRequest, within timeout: Instant.TimeAmount
+    ) throws(ClientError) -> ParleyResponse {
+        var failover = Failover(request)
         let deadline = ContinuousClock.now + .nanoseconds(timeout.nanoseconds)
         var slowEndpoint: Endpoint?
         for step in 0..<endpoints.count {
-            let place = (preferred + step) % endpoints.count
-            let left = (deadline - ContinuousClock.now).span
-            guard left > .zero else { break }
-            let attempt = attempt(call, at: endpoints[place], left: left, others: endpoints.count - step - 1)
-            switch failover.judge(attempt, at: endpoints[place]) {
-            case .done(let answer):
-                preferred = place
-                return try follow(answer, call, until: deadline)
+            let index = (preferred + step) % endpoints.count
+            let remaining = (deadline - ContinuousClock.now).span
+            guard remaining > .zero else { break }
+            let attempt = attempt(
+                request, at: endpoints[index], remaining: remaining, others: endpoints.count - step - 1)
+            switch failover.evaluate(attempt, at: endpoints[index]) {
+            case .done(let response):
+                preferred = index
+                return try followRedirect(response, request, until: deadline)
             case .next:
-                let took = left - (deadline - ContinuousClock.now).span
-                let usedShare = took.nanoseconds >= left.nanoseconds / Int64(endpoints.count - step) / 10 * 9
+                let took = remaining - (deadline - ContinuousClock.now).span
+                let usedShare =
+                    took.nanoseconds >= remaining.nanoseconds / Int64(endpoints.count - step) / 10 * 9
                 if usedShare, case .failed(_, true) = attempt {
-                    slowEndpoint = slowEndpoint ?? endpoints[place]
+                    slowEndpoint = slowEndpoint ?? endpoints[index]
                 }
             case .fail(let error):
-                preferred = (place + 1) % endpoints.count
+                preferred = (index + 1) % endpoints.count
                 throw error
             }
         }
@@ -123,69 +126,74 @@ public struct ClusterClient<Carrier: Transport> {
         at endpoint: Endpoint, until deadline: ContinuousClock.Instant
     ) -> String? {
         let limit = min((deadline - ContinuousClock.now).span, .milliseconds(500))
-        let call = Call("GET", "/cluster", query: [("consistency", "stale")])
-        guard limit >= .milliseconds(10), case .answered(let answer) = ask(call, at: endpoint, within: limit)
+        let request = ParleyRequest("GET", "/cluster", query: [("consistency", "stale")])
+        guard limit >= .milliseconds(10),
+            case .answered(let response) = send(request, to: endpoint, within: limit)
         else { return nil }
-        return (try? answer.json())?.text("quorum_failure")
+        return (try? response.json())?.text("quorum_failure")
     }
 
-    private mutating func follow(
-        _ answer: Answer, _ call: Call, until deadline: ContinuousClock.Instant
-    ) throws(ClientError) -> Answer {
-        guard answer.status == 307, let location = answer.field("location"),
-            let path = location.firstRange(of: call.path),
-            let endpoint = Endpoint(location[..<path.lowerBound])?.with(credentialsOf: answer.endpoint)
-        else { return answer }
-        var failover = Failover(call)
-        let left = max(.milliseconds(1), (deadline - ContinuousClock.now).span)
-        switch failover.judge(attempt(call, at: endpoint, left: left, others: 0), at: endpoint) {
-        case .done(let answer): return answer
+    private mutating func followRedirect(
+        _ response: ParleyResponse, _ request: ParleyRequest, until deadline: ContinuousClock.Instant
+    ) throws(ClientError) -> ParleyResponse {
+        guard response.status == 307, let location = response.header("location"),
+            let path = location.firstRange(of: request.path),
+            let endpoint = Endpoint(location[..<path.lowerBound])?.with(credentialsOf: response.endpoint)
+        else { return response }
+        var failover = Failover(request)
+        let remaining = max(.milliseconds(1), (deadline - ContinuousClock.now).span)
+        switch failover.evaluate(
+            attempt(request, at: endpoint, remaining: remaining, others: 0), at: endpoint)
+        {
+        case .done(let response): return response
         case .next: throw failover.exhausted
         case .fail(let error): throw error
         }
     }
 
     /// Sends the request and returns the response. Throws unless its status is 2xx.
-    public mutating func succeed(_ call: Call) throws(ClientError) -> Answer {
-        let answer = try perform(call)
-        guard (200..<300).contains(answer.status) else { throw .refused(Problem(answer)) }
-        return answer
+    public mutating func sendChecked(_ request: ParleyRequest) throws(ClientError) -> ParleyResponse {
+        let response = try perform(request)
+        guard (200..<300).contains(response.status) else { throw .refused(Problem(response)) }
+        return response
     }
 
     /// Sends the request once to one endpoint, without failover.
-    public mutating func ask(_ call: Call, at endpoint: Endpoint) -> Attempt {
-        ask(call, at: endpoint, within: timeout)
+    public mutating func send(_ request: ParleyRequest, to endpoint: Endpoint) -> TransportResult {
+        send(request, to: endpoint, within: timeout)
     }
 
-    mutating func ask(_ call: Call, at endpoint: Endpoint, within limit: Instant.Span) -> Attempt {
-        carrier.perform(call, at: endpoint, timeout: limit, connectTimeout: min(limit, .seconds(1)))
+    mutating func send(_ request: ParleyRequest, to endpoint: Endpoint, within limit: Instant.TimeAmount)
+        -> TransportResult
+    {
+        transport.perform(request, at: endpoint, timeout: limit, connectTimeout: min(limit, .seconds(1)))
     }
 
     /// Reads and idempotent writes share the remaining time with the endpoints after this one. Any other
     /// write gets all of it, because abandoning it would leave its outcome unknown. The connect timeout is
     /// always shared.
     private mutating func attempt(
-        _ call: Call, at endpoint: Endpoint, left: Instant.Span, others: Int
-    ) -> Attempt {
-        let share = Instant.Span(nanoseconds: left.nanoseconds / Int64(others + 1))
+        _ request: ParleyRequest, at endpoint: Endpoint, remaining: Instant.TimeAmount, others: Int
+    ) -> TransportResult {
+        let share = Instant.TimeAmount(nanoseconds: remaining.nanoseconds / Int64(others + 1))
         let connect = min(share, .seconds(others == 0 ? 5 : 1))
-        guard call.isWrite else {
-            return carrier.perform(call, at: endpoint, timeout: share, connectTimeout: connect)
+        guard request.isWrite else {
+            return transport.perform(request, at: endpoint, timeout: share, connectTimeout: connect)
         }
-        var timed = call
-        let limit = min(call.mayRepeat ? share : left, .seconds(60))
+        var timed = request
+        let limit = min(request.isIdempotent ? share : remaining, .seconds(60))
         timed.query.append(("timeout", "\(max(1, limit.milliseconds))ms"))
-        let most = call.mayRepeat ? share : left + .seconds(1)
-        return carrier.perform(timed, at: endpoint, timeout: most, connectTimeout: connect)
+        let attemptTimeout = request.isIdempotent ? share : remaining + .seconds(1)
+        return transport.perform(timed, at: endpoint, timeout: attemptTimeout, connectTimeout: connect)
     }
 }
 
 extension Duration {
     /// This duration in nanoseconds, saturating on overflow.
-    var span: Instant.Span {
+    var span: Instant.TimeAmount {
         let (seconds, attoseconds) = components
         let (whole, overflow) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-        guard !overflow else { return Instant.Span(nanoseconds: seconds < 0 ? .min : .max) }
-        return Instant.Span(nanoseconds: whole &+ attoseconds / 1_000_000_000)
+        guard !overflow else { return Instant.TimeAmount(nanoseconds: seconds < 0 ? .min : .max) }
+        return Instant.TimeAmount(nanoseconds: whole &+ attoseconds / 1_000_000_000)
     }
 }

@@ -11,20 +11,22 @@ public final class CurlTransport: Transport {
 
     /// Sends the request and waits for the response.
     public func perform(
-        _ call: Call, at endpoint: Endpoint, timeout: Instant.Span, connectTimeout: Instant.Span
-    ) -> Attempt {
-        var request = HTTPCall(call.method, endpoint.url + call.target, body: call.body)
-        request.headers = call.fields
-        if !call.fields.contains(where: { $0.name == "Authorization" }) {
-            request.headers += endpoint.credentials
+        _ request: ParleyRequest, at endpoint: Endpoint, timeout: Instant.TimeAmount,
+        connectTimeout: Instant.TimeAmount
+    ) -> TransportResult {
+        var httpRequest = CurlRequest(request.method, endpoint.url + request.target, body: request.body)
+        httpRequest.headers = request.headers
+        if !request.headers.contains(where: { $0.name == "Authorization" }) {
+            httpRequest.headers += endpoint.credentials
         }
-        request.timeout = timeout
-        request.connectTimeout = connectTimeout
+        httpRequest.timeout = timeout
+        httpRequest.connectTimeout = connectTimeout
         do throws(CurlError) {
-            let answer = try client.perform(request)
-            let fields = answer.headers.map { (name: $0.name.lowercased(), value: $0.value) }
+            let response = try client.perform(httpRequest)
+            let headers = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
             return .answered(
-                Answer(status: answer.status, fields: fields, body: answer.body, endpoint: endpoint))
+                ParleyResponse(
+                    status: response.status, headers: headers, body: response.body, endpoint: endpoint))
         } catch {
             return .failed(reason: error.reason, mayHaveArrived: error.reached)
         }

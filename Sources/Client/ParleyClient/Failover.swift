@@ -13,7 +13,7 @@ struct Failover {
     /// The action to take after an attempt.
     enum Decision {
         /// Return the response.
-        case done(Answer)
+        case done(ParleyResponse)
         /// Try the next endpoint, or fail with ``exhausted`` if there is none.
         case next
         /// Give up, because a retry could apply the write twice.
@@ -21,20 +21,20 @@ struct Failover {
     }
 
     private let isWrite: Bool
-    private let mayRepeat: Bool
+    private let isIdempotent: Bool
     private var reasons: [String] = []
     private var problem: Problem?
     /// The first unknown outcome of a write that was retried.
-    private var doubt: ClientError?
+    private var unknownOutcome: ClientError?
 
-    init(_ call: Call) {
-        isWrite = call.isWrite
-        mayRepeat = call.mayRepeat
+    init(_ request: ParleyRequest) {
+        isWrite = request.isWrite
+        isIdempotent = request.isIdempotent
     }
 
     /// The error to throw when all endpoints have failed.
     var exhausted: ClientError {
-        doubt
+        unknownOutcome
             ?? .unavailable(
                 reasons.isEmpty
                     ? "the timeout expired before any node was tried" : reasons.joined(separator: "; "),
@@ -43,18 +43,18 @@ struct Failover {
     }
 
     /// Decides how to proceed after an attempt at `endpoint`.
-    mutating func judge(_ attempt: Attempt, at endpoint: Endpoint) -> Decision {
+    mutating func evaluate(_ attempt: TransportResult, at endpoint: Endpoint) -> Decision {
         switch attempt {
         case .failed(let reason, let mayHaveArrived):
             let reason = "\(endpoint): \(reason)"
             if isWrite && mayHaveArrived { return decide(.unknownOutcome(reason, requestID: nil)) }
             reasons.append(reason)
             return .next
-        case .answered(let answer):
-            guard answer.status >= 500 else { return .done(answer) }
-            let problem = Problem(answer)
-            let happened = problem.applied ?? (answer.status == 503 ? "no" : "unknown")
-            if isWrite && happened != "no" {
+        case .answered(let response):
+            guard response.status >= 500 else { return .done(response) }
+            let problem = Problem(response)
+            let applied = problem.applied ?? (response.status == 503 ? "no" : "unknown")
+            if isWrite && applied != "no" {
                 return decide(.unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
             }
             // Keep the first problem: later nodes often only repeat it.
@@ -65,9 +65,9 @@ struct Failover {
     }
 
     /// The write may have been applied, so try another node only if the request is idempotent.
-    private mutating func decide(_ doubt: ClientError) -> Decision {
-        guard mayRepeat else { return .fail(doubt) }
-        self.doubt = self.doubt ?? doubt
+    private mutating func decide(_ unknownOutcome: ClientError) -> Decision {
+        guard isIdempotent else { return .fail(unknownOutcome) }
+        self.unknownOutcome = self.unknownOutcome ?? unknownOutcome
         return .next
     }
 }

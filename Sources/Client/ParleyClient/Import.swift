@@ -9,27 +9,29 @@ public struct ImportReport: Sendable {
 }
 
 extension ClusterClient {
-    /// Stores the key and value of each NDJSON line. Retries with the same `idempotencyKey` are applied once.
-    public mutating func store(
-        lines: [UInt8], count: Int, key: String
+    /// Stores the key and value of each NDJSON line. Retries with the same `idempotencyKeyHeader` are applied
+    /// once.
+    public mutating func bulkImport(
+        lines: [UInt8], count: Int, idempotencyKey: String
     ) throws(ClientError) -> ImportReport {
-        var call = Call(
-            "POST", "/kv", fields: [("Content-Type", "application/x-ndjson"), ("Idempotency-Key", key)],
+        var request = ParleyRequest(
+            "POST", "/kv",
+            headers: [("Content-Type", "application/x-ndjson"), ("Idempotency-Key", idempotencyKey)],
             body: lines)
-        call.mayRepeat = true
-        let answer = try perform(call)
-        guard answer.status == 200 else {
-            let problem = Problem(answer)
-            guard problem.code == "invalid", let errors = try answer.json().items("errors") else {
+        request.isIdempotent = true
+        let response = try perform(request)
+        guard response.status == 200 else {
+            let problem = Problem(response)
+            guard problem.code == "invalid", let errors = try response.json().items("errors") else {
                 throw .refused(problem)
             }
-            return Self.report(refused: errors, of: count)
+            return Self.report(rejected: errors, of: count)
         }
         // The last line is the summary. The others need parsing only if a line failed.
-        let results = answer.body.split(separator: UInt8(ascii: "\n"))
+        let results = response.body.split(separator: UInt8(ascii: "\n"))
         guard let last = results.last.flatMap({ try? JSONValue(parsing: Array($0)) }),
             let applied = last.number("applied"), let failed = last.number("failed")
-        else { throw .malformed("the import summary is missing", answer.endpoint) }
+        else { throw .malformed("the import summary is missing", response.endpoint) }
         var report = ImportReport(applied: Int(applied), failures: [])
         guard failed > 0 else { return report }
         for result in results.dropLast() {
@@ -43,7 +45,7 @@ extension ClusterClient {
 
     /// Builds the report for an import in which every line was invalid. The node gives reasons only for the
     /// first ones.
-    private static func report(refused errors: [JSONValue], of count: Int) -> ImportReport {
+    private static func report(rejected errors: [JSONValue], of count: Int) -> ImportReport {
         var reasons: [Int: String] = [:]
         for error in errors {
             let line = (error.text("field") ?? "").split(separator: " ").last.flatMap { Int($0) }

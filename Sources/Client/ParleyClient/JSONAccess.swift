@@ -18,15 +18,15 @@ extension JSONValue {
     }
 
     /// Returns a required integer field.
-    func need(_ name: String, in answer: Answer) throws(ClientError) -> UInt64 {
+    func requiredNumber(_ name: String, in response: ParleyResponse) throws(ClientError) -> UInt64 {
         guard let number = number(name) else {
-            throw .malformed("the number \"\(name)\" is missing", answer.endpoint)
+            throw .malformed("the number \"\(name)\" is missing", response.endpoint)
         }
         return number
     }
 }
 
-extension Answer {
+extension ParleyResponse {
     /// Parses the body as JSON.
     public func json() throws(ClientError) -> JSONValue {
         do throws(JSONError) {
@@ -39,12 +39,13 @@ extension Answer {
 
 extension Problem {
     /// Extracts the problem from a response, even if its body is not JSON.
-    public init(_ answer: Answer) {
-        let json = try? answer.json()
-        let status = answer.status
+    public init(_ response: ParleyResponse) {
+        let json = try? response.json()
+        let status = response.status
         self.init(
             status: status, code: json?.text("code") ?? "",
             detail: json?.text("detail") ?? json?.text("title") ?? "", applied: json?.text("applied"),
-            requestID: answer.field("parley-request-id"), body: answer.body, retryAfter: answer.retryAfter)
+            requestID: response.header("parley-request-id"), body: response.body,
+            retryAfter: response.retryAfter)
     }
 }

@@ -8,7 +8,7 @@ public enum Condition: Sendable, Equatable {
     /// The key does not exist.
     case absent
 
-    var field: (name: String, value: String) {
+    var header: (name: String, value: String) {
         switch self {
         case .revision(let revision): ("If-Match", "\"\(revision)\"")
         case .absent: ("If-None-Match", "*")
@@ -81,23 +81,24 @@ extension ClusterClient {
         _ key: [UInt8], _ value: [UInt8], if condition: Condition? = nil, under lease: KeyLease? = nil,
         fences: String? = nil
     ) throws(ClientError) -> PutResult {
-        var call = Call(
-            "PUT", Call.keyPath(key), query: (lease.map { [$0.query] } ?? []) + Self.query(fences),
-            fields: [("Content-Type", "application/octet-stream")], body: value)
+        var request = ParleyRequest(
+            "PUT", ParleyRequest.keyPath(key), query: (lease.map { [$0.query] } ?? []) + Self.query(fences),
+            headers: [("Content-Type", "application/octet-stream")], body: value)
         if let condition {
-            call.fields.append(condition.field)
+            request.headers.append(condition.header)
         } else if fences == nil {
             let (high, low) = (UInt64.random(in: 0 ... .max), UInt64.random(in: 0 ... .max))
-            call.fields.append(
+            request.headers.append(
                 ("Idempotency-Key", "put-" + hexadecimal(high, digits: 16) + hexadecimal(low, digits: 16)))
-            if isPlanted(.repeatsPutUnkeyed) { call.fields.removeLast() }
-            call.mayRepeat = true
+            if isPlanted(.repeatsPutUnkeyed) { request.headers.removeLast() }
+            request.isIdempotent = true
         }
-        let answer = try succeed(call)
-        let json = try answer.json()
+        let response = try sendChecked(request)
+        let json = try response.json()
         return PutResult(
-            revision: Revision(try json.need("revision", in: answer)), created: answer.status == 201,
-            version: json.number("version") ?? 0, body: answer.body)
+            revision: Revision(try json.requiredNumber("revision", in: response)),
+            created: response.status == 201,
+            version: json.number("version") ?? 0, body: response.body)
     }
 
     /// Reads a key; nil if it does not exist. `revision` or `instant` (RFC 3339) selects a past state of the
@@ -111,42 +112,43 @@ extension ClusterClient {
         if let revision { query.append(("rev", "\(revision)")) }
         if let instant { query.append(("at", instant)) }
         if metadata { query.append(("meta", nil)) }
-        let answer = try perform(Call("GET", Call.keyPath(key), query: query))
-        guard (200..<300).contains(answer.status) else {
-            let problem = Problem(answer)
+        let response = try perform(ParleyRequest("GET", ParleyRequest.keyPath(key), query: query))
+        guard (200..<300).contains(response.status) else {
+            let problem = Problem(response)
             if problem.status == 404 && problem.code == "key_not_found" { return nil }
             throw .refused(problem)
         }
         guard metadata else {
             return GetResult(
-                value: answer.body, revision: answer.number("etag").map(Revision.init), body: answer.body)
+                value: response.body, revision: response.integerHeader("etag").map(Revision.init),
+                body: response.body)
         }
-        let json = try answer.json()
+        let json = try response.json()
         return GetResult(
             value: json.bytes("value") ?? [], revision: json.number("revision").map(Revision.init),
-            body: answer.body, metadata: json)
+            body: response.body, metadata: json)
     }
 
     /// Deletes a key. Returns the number of deleted keys (0 or 1) and the raw response body.
     public mutating func delete(
         _ key: [UInt8], if condition: Condition? = nil, fences: String? = nil
     ) throws(ClientError) -> (count: UInt64, body: [UInt8]) {
-        let answer = try succeed(
-            Call(
-                "DELETE", Call.keyPath(key), query: Self.query(fences),
-                fields: condition.map { [$0.field] } ?? []))
-        return (try answer.json().need("deleted", in: answer), answer.body)
+        let response = try sendChecked(
+            ParleyRequest(
+                "DELETE", ParleyRequest.keyPath(key), query: Self.query(fences),
+                headers: condition.map { [$0.header] } ?? []))
+        return (try response.json().requiredNumber("deleted", in: response), response.body)
     }
 
     /// Runs a transaction, given as the JSON body of `POST /txn`. It is not retried if it may have been
     /// applied.
     public mutating func transact(
         _ json: [UInt8], isDryRun: Bool = false, fences: String? = nil
-    ) throws(ClientError) -> Answer {
-        try succeed(
-            Call(
+    ) throws(ClientError) -> ParleyResponse {
+        try sendChecked(
+            ParleyRequest(
                 "POST", "/txn", query: (isDryRun ? [("dry_run", nil)] : []) + Self.query(fences),
-                fields: [("Content-Type", "application/json")], body: json))
+                headers: [("Content-Type", "application/json")], body: json))
     }
 
     private static func query(_ fences: String?) -> [(name: String, value: String?)] {
@@ -158,19 +160,19 @@ extension ClusterClient {
         prefix: [UInt8], keysOnly: Bool = false, limit: Int, consistency: Consistency = .linearizable,
         cursor: String? = nil
     ) throws(ClientError) -> ListPage {
-        var call = Call("GET", "/kv?prefix=" + percentEncoded(prefix) + "&limit=\(limit)")
-        if keysOnly { call.path += "&keys" }
-        if consistency != .linearizable { call.path += "&consistency=\(consistency.rawValue)" }
-        if let cursor { call.path += "&cursor=" + percentEncoded(Array(cursor.utf8)) }
-        let answer = try succeed(call)
-        let json = try answer.json()
+        var request = ParleyRequest("GET", "/kv?prefix=" + percentEncoded(prefix) + "&limit=\(limit)")
+        if keysOnly { request.path += "&keys" }
+        if consistency != .linearizable { request.path += "&consistency=\(consistency.rawValue)" }
+        if let cursor { request.path += "&cursor=" + percentEncoded(Array(cursor.utf8)) }
+        let response = try sendChecked(request)
+        let json = try response.json()
         guard let rows = json.items("items") else {
-            throw .malformed("the items are missing", answer.endpoint)
+            throw .malformed("the items are missing", response.endpoint)
         }
         var items: [ListedItem] = []
         for row in rows {
             guard let key = row.bytes("key") else {
-                throw .malformed("an item has no key", answer.endpoint)
+                throw .malformed("an item has no key", response.endpoint)
             }
             items.append(
                 ListedItem(
@@ -179,6 +181,6 @@ extension ClusterClient {
         }
         return ListPage(
             items: items, next: json.text("next"), revision: json.number("revision").map(Revision.init),
-            body: answer.body, rows: rows)
+            body: response.body, rows: rows)
     }
 }

@@ -6,7 +6,7 @@ public enum KeyLease: Sendable, Equatable {
     /// The existing lease with this ID.
     case existing(String)
     /// A dedicated lease with this time to live.
-    case own(Instant.Span)
+    case own(Instant.TimeAmount)
     /// The key's current lease, if any.
     case kept
 
@@ -20,13 +20,13 @@ public enum KeyLease: Sendable, Equatable {
 }
 
 /// A node's description of a lease.
-public struct LeaseReport: Sendable {
+public struct LeaseInfo: Sendable {
     /// The lease's ID.
     public var id: String
     /// How long the lease lasts without renewal.
-    public var timeToLive: Instant.Span
+    public var timeToLive: Instant.TimeAmount
     /// The remaining time, if the node knows it.
-    public var remaining: Instant.Span?
+    public var remaining: Instant.TimeAmount?
     /// All fields that the node returned.
     public var json: JSONValue
     /// The raw response body; empty for a lease from a listing.
@@ -34,9 +34,9 @@ public struct LeaseReport: Sendable {
 }
 
 /// The options of a new lease.
-public struct LeaseWish: Sendable {
+public struct LeaseOptions: Sendable {
     /// How long the lease lasts without renewal.
-    public var timeToLive: Instant.Span
+    public var timeToLive: Instant.TimeAmount
     /// The lease's ID; nil to have one generated.
     public var id: String?
     /// A descriptive name.
@@ -45,8 +45,9 @@ public struct LeaseWish: Sendable {
     public var releasesKeys: Bool
 
     /// Creates lease options.
-    public init(timeToLive: Instant.Span, id: String? = nil, name: String? = nil, releasesKeys: Bool = false)
-    {
+    public init(
+        timeToLive: Instant.TimeAmount, id: String? = nil, name: String? = nil, releasesKeys: Bool = false
+    ) {
         self.timeToLive = timeToLive
         self.id = id
         self.name = name
@@ -56,63 +57,63 @@ public struct LeaseWish: Sendable {
 
 extension ClusterClient {
     /// Grants a new lease.
-    public mutating func grant(_ wish: LeaseWish) throws(ClientError) -> LeaseReport {
-        var query: [(name: String, value: String?)] = [("ttl", "\(wish.timeToLive.milliseconds)ms")]
-        if let id = wish.id { query.append(("id", id)) }
-        if let name = wish.name { query.append(("name", name)) }
-        if wish.releasesKeys { query.append(("on_expire", "release")) }
-        return try Self.report(try succeed(Call("POST", "/leases", query: query)))
+    public mutating func grant(_ options: LeaseOptions) throws(ClientError) -> LeaseInfo {
+        var query: [(name: String, value: String?)] = [("ttl", "\(options.timeToLive.milliseconds)ms")]
+        if let id = options.id { query.append(("id", id)) }
+        if let name = options.name { query.append(("name", name)) }
+        if options.releasesKeys { query.append(("on_expire", "release")) }
+        return try Self.leaseInfo(try sendChecked(ParleyRequest("POST", "/leases", query: query)))
     }
 
     /// Renews a lease, optionally with a new time to live.
     public mutating func renew(
-        lease id: String, timeToLive: Instant.Span? = nil
-    ) throws(ClientError) -> LeaseReport {
+        lease id: String, timeToLive: Instant.TimeAmount? = nil
+    ) throws(ClientError) -> LeaseInfo {
         let query = timeToLive.map { [(name: "ttl", value: Optional("\($0.milliseconds)ms"))] } ?? []
-        var call = Call("POST", Self.path(id) + "/renew", query: query)
-        call.mayRepeat = true
-        return try Self.report(try succeed(call))
+        var request = ParleyRequest("POST", Self.path(id) + "/renew", query: query)
+        request.isIdempotent = true
+        return try Self.leaseInfo(try sendChecked(request))
     }
 
     /// Revokes a lease. Returns the number of keys deleted or released with it, and the raw response body.
     public mutating func revoke(lease id: String) throws(ClientError) -> (keys: UInt64, body: [UInt8]) {
-        let answer = try succeed(Call("DELETE", Self.path(id)))
-        return (try answer.json().need("deleted_keys", in: answer), answer.body)
+        let response = try sendChecked(ParleyRequest("DELETE", Self.path(id)))
+        return (try response.json().requiredNumber("deleted_keys", in: response), response.body)
     }
 
     /// Returns a lease with its keys.
-    public mutating func lease(_ id: String) throws(ClientError) -> LeaseReport {
-        try Self.report(try succeed(Call("GET", Self.path(id), query: [("keys", nil)])))
+    public mutating func lease(_ id: String) throws(ClientError) -> LeaseInfo {
+        try Self.leaseInfo(try sendChecked(ParleyRequest("GET", Self.path(id), query: [("keys", nil)])))
     }
 
     /// Returns one page of leases, and the cursor of the next page.
     public mutating func leases(
         limit: Int, cursor: String? = nil
-    ) throws(ClientError) -> (leases: [LeaseReport], next: String?, body: [UInt8]) {
+    ) throws(ClientError) -> (leases: [LeaseInfo], next: String?, body: [UInt8]) {
         var query: [(name: String, value: String?)] = [("limit", "\(limit)")]
         if let cursor { query.append(("cursor", cursor)) }
-        let answer = try succeed(Call("GET", "/leases", query: query))
-        let json = try answer.json()
-        var leases: [LeaseReport] = []
-        for item in json.items("items") ?? [] { leases.append(try Self.report(item, answer, body: [])) }
-        return (leases, json.text("next"), answer.body)
+        let response = try sendChecked(ParleyRequest("GET", "/leases", query: query))
+        let json = try response.json()
+        var leases: [LeaseInfo] = []
+        for item in json.items("items") ?? [] { leases.append(try Self.leaseInfo(item, response, body: [])) }
+        return (leases, json.text("next"), response.body)
     }
 
     private static func path(_ id: String) -> String {
         "/leases/" + percentEncoded(id.rawBytes)
     }
 
-    private static func report(_ answer: Answer) throws(ClientError) -> LeaseReport {
-        try report(try answer.json(), answer, body: answer.body)
+    private static func leaseInfo(_ response: ParleyResponse) throws(ClientError) -> LeaseInfo {
+        try leaseInfo(try response.json(), response, body: response.body)
     }
 
-    private static func report(
-        _ json: JSONValue, _ answer: Answer, body: [UInt8]
-    ) throws(ClientError) -> LeaseReport {
-        let left = json.number("remaining_ms") ?? json.number("expires_in_ms")
-        return LeaseReport(
+    private static func leaseInfo(
+        _ json: JSONValue, _ response: ParleyResponse, body: [UInt8]
+    ) throws(ClientError) -> LeaseInfo {
+        let remaining = json.number("remaining_ms") ?? json.number("expires_in_ms")
+        return LeaseInfo(
             id: json.text("id") ?? "",
-            timeToLive: .milliseconds(Int(try json.need("ttl_ms", in: answer))),
-            remaining: left.map { .milliseconds(Int($0)) }, json: json, body: body)
+            timeToLive: .milliseconds(Int(try json.requiredNumber("ttl_ms", in: response))),
+            remaining: remaining.map { .milliseconds(Int($0)) }, json: json, body: body)
     }
 }

@@ -5,7 +5,7 @@ public enum ConnectionEvent: Sendable, Equatable, CustomStringConvertible {
     /// The connection failed for this reason, and other endpoints are tried.
     case lost(String)
     /// No endpoint has worked for this long; the text names their failures.
-    case stillLost(Instant.Span, String)
+    case stillLost(Instant.TimeAmount, String)
     /// The connection was restored at this endpoint.
     case restored(String)
 
@@ -23,7 +23,7 @@ public enum ConnectionEvent: Sendable, Equatable, CustomStringConvertible {
 /// Chooses the endpoint for each attempt of a long-running client, and decides when to pause or give up.
 package struct Reconnection {
     private let endpoints: [Endpoint]
-    private let timeout: Instant.Span
+    private let timeout: Instant.TimeAmount
     private let report: ((ConnectionEvent) -> Void)?
     private var index = 0
     private var hasConnected = false
@@ -37,7 +37,7 @@ package struct Reconnection {
 
     /// Gives up when every endpoint has failed and `timeout` has passed. With `report` that applies only to
     /// the first connection: a client that has been connected once retries for ever.
-    package init(endpoints: [Endpoint], timeout: Instant.Span, report: ((ConnectionEvent) -> Void)?) {
+    package init(endpoints: [Endpoint], timeout: Instant.TimeAmount, report: ((ConnectionEvent) -> Void)?) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         (self.endpoints, self.timeout, self.report) = (endpoints, timeout, report)
     }

@@ -23,19 +23,19 @@ struct RetryPolicy {
     private var sentToken: String?
     private var tokenRetries = 0
 
-    init(timeout: Instant.Span, tokenSource: TokenSource?) {
+    init(timeout: Instant.TimeAmount, tokenSource: TokenSource?) {
         deadline = started + .nanoseconds(timeout.nanoseconds)
         self.tokenSource = tokenSource
         sentToken = tokenSource?.token
     }
 
     /// The time until the deadline.
-    var remaining: Instant.Span { max(.milliseconds(1), (deadline - .now).span) }
+    var remaining: Instant.TimeAmount { max(.milliseconds(1), (deadline - .now).span) }
 
-    mutating func decide(after answer: Answer) -> Decision {
-        if answer.status == 401 { return replaceToken() }
-        if answer.status < 400 { tokenSource?.markAccepted() }
-        return answer.status == 429 && wait(answer.retryAfter) ? .retry : .done
+    mutating func decide(after response: ParleyResponse) -> Decision {
+        if response.status == 401 { return replaceToken() }
+        if response.status < 400 { tokenSource?.markAccepted() }
+        return response.status == 429 && wait(response.retryAfter) ? .retry : .done
     }
 
     /// Whether to retry after every endpoint has failed. Other 503s than these come after the node itself has
@@ -46,7 +46,7 @@ struct RetryPolicy {
     }
 
     /// Sleeps for `delay` and returns true, if that leaves time for another attempt.
-    mutating func wait(_ delay: Instant.Span?) -> Bool {
+    mutating func wait(_ delay: Instant.TimeAmount?) -> Bool {
         guard let delay else { return false }
         let earliest = ContinuousClock.now + .nanoseconds(max(delay, .milliseconds(50)).nanoseconds)
         let latest = deadline - Self.minimumAttempt
@@ -59,15 +59,15 @@ struct RetryPolicy {
 
     /// Returns the request for a retry: a long poll waits only for its remaining time. A request with an
     /// idempotency key must not change.
-    func shortened(_ call: Call) -> Call {
-        guard !call.fields.contains(where: { $0.name == "Idempotency-Key" }),
-            let index = call.query.firstIndex(where: { $0.name == "wait" }),
-            let text = call.query[index].value, text.hasSuffix("ms"), let wait = Int64(text.dropLast(2)),
+    func shortened(_ request: ParleyRequest) -> ParleyRequest {
+        guard !request.headers.contains(where: { $0.name == "Idempotency-Key" }),
+            let index = request.query.firstIndex(where: { $0.name == "wait" }),
+            let text = request.query[index].value, text.hasSuffix("ms"), let wait = Int64(text.dropLast(2)),
             wait > 0
-        else { return call }
-        var call = call
-        call.query[index].value = "\(max(1, wait - (ContinuousClock.now - started).span.milliseconds))ms"
-        return call
+        else { return request }
+        var request = request
+        request.query[index].value = "\(max(1, wait - (ContinuousClock.now - started).span.milliseconds))ms"
+        return request
     }
 
     private mutating func replaceToken() -> Decision {
@@ -85,8 +85,8 @@ struct RetryPolicy {
     }
 
     static func sleep(until end: ContinuousClock.Instant) {
-        while case let left = (end - .now).span, left > .zero {
-            usleep(UInt32(min(left, .milliseconds(500)).microseconds))
+        while case let remaining = (end - .now).span, remaining > .zero {
+            usleep(UInt32(min(remaining, .milliseconds(500)).microseconds))
         }
     }
 }
@@ -97,25 +97,26 @@ struct Throttle {
     private let method: String
     private let path: String
     private let end: ContinuousClock.Instant
-    let answer: Answer
+    let response: ParleyResponse
 
-    init?(_ call: Call, _ answer: Answer) {
-        guard answer.status == 429, let delay = answer.retryAfter, Problem(answer).code == "rate_limited"
+    init?(_ request: ParleyRequest, _ response: ParleyResponse) {
+        guard response.status == 429, let delay = response.retryAfter,
+            Problem(response).code == "rate_limited"
         else { return nil }
-        (method, path, self.answer) = (call.method, call.path, answer)
+        (method, path, self.response) = (request.method, request.path, response)
         end = .now + .nanoseconds(delay.nanoseconds)
     }
 
     /// Returns how long the request must still wait; nil if it may be sent.
-    func delay(for call: Call) -> Instant.Span? {
-        let left = (end - .now).span
-        return call.method == method && call.path == path && left > .zero ? left : nil
+    func delay(for request: ParleyRequest) -> Instant.TimeAmount? {
+        let remaining = (end - .now).span
+        return request.method == method && request.path == path && remaining > .zero ? remaining : nil
     }
 }
 
-extension Answer {
+extension ParleyResponse {
     /// The seconds of the `Retry-After` field, up to an hour. Parley never sends the field's date format.
-    public var retryAfter: Instant.Span? {
-        field("retry-after").flatMap { UInt32($0) }.map { .seconds(Int(min($0, 3_600))) }
+    public var retryAfter: Instant.TimeAmount? {
+        header("retry-after").flatMap { UInt32($0) }.map { .seconds(Int(min($0, 3_600))) }
     }
 }

@@ -10,19 +10,19 @@ public import Primitives
 /// remembered for an hour.
 public struct ClockGuard: Sendable {
     /// The offset from the agreed time above which the clock is considered wrong, in microseconds.
-    public static let bound: Int64 = 1_000_000
+    public static let maxOffset: Int64 = 1_000_000
     /// The offset below which a wrong clock is trusted again, in microseconds.
-    static let nearness: Int64 = 500_000
+    static let recoveryOffset: Int64 = 500_000
     /// A jump of this size relative to the monotonic clock means that the wall clock was stepped.
-    static let step: Int64 = 250_000
+    static let stepThreshold: Int64 = 250_000
     /// The maximum time between checks while the clock is being read.
-    static let interval = Instant.Span.milliseconds(500)
+    static let interval = Instant.TimeAmount.milliseconds(500)
     /// How long the last agreed time is remembered.
-    static let memory = Instant.Span.seconds(3_600)
+    static let agreementLifetime = Instant.TimeAmount.seconds(3_600)
 
     /// The correction to add to this machine's clock, in microseconds. It is 0 while the clock is trusted.
     public private(set) var correction: Int64 = 0
-    private var judged = Instant.zero
+    private var lastCheck = Instant.zero
     private var origin: Int64 = 0
     /// The last agreed time minus the monotonic clock, and when it was recorded.
     private var agreed: (origin: Int64, at: Instant)?
@@ -39,24 +39,24 @@ public struct ClockGuard: Sendable {
     /// Returns whether ``check(_:at:clock:)`` is due: periodically, and immediately after the clock was
     /// stepped. `clock` is this machine's wall-clock time in microseconds since 1970.
     public func isDue(at now: Instant, clock: Int64) -> Bool {
-        now - judged >= Self.interval || abs(clock - now.nanoseconds / 1_000 - origin) > Self.step
+        now - lastCheck >= Self.interval || abs(clock - now.nanoseconds / 1_000 - origin) > Self.stepThreshold
     }
 
     /// Updates the correction from the majority's agreed time. Returns the reason why the clock lost or
     /// regained trust, or nil if that did not change.
-    public mutating func judge(_ agreement: ClockAgreement?, at now: Instant, clock: Int64) -> ClockCause? {
-        judged = now
+    public mutating func check(_ agreement: ClockAgreement?, at now: Instant, clock: Int64) -> ClockCause? {
+        lastCheck = now
         origin = clock - now.nanoseconds / 1_000
         let wasWrong = isWrong
-        if let last = agreed, agreement == nil, now - last.at > Self.memory { agreed = nil }
+        if let last = agreed, agreement == nil, now - last.at > Self.agreementLifetime { agreed = nil }
         // Without an agreed time there is no evidence that the clock is wrong.
         guard let interval = agreement?.interval ?? agreed.map({ OffsetInterval(at: $0.origin - origin) })
         else {
             correction = 0
             return wasWrong ? .alone : nil
         }
-        let distance = interval.least > 0 ? interval.least : min(0, interval.most)
-        let limit = wasWrong ? Self.nearness : Self.bound
+        let distance = interval.lowerBound > 0 ? interval.lowerBound : min(0, interval.upperBound)
+        let limit = wasWrong ? Self.recoveryOffset : Self.maxOffset
         correction = abs(distance) > limit ? interval.estimate : 0
         if agreement != nil { agreed = (origin + correction, now) }
         return isWrong == wasWrong ? nil : isWrong ? .disagreed : .agreed

@@ -9,14 +9,14 @@ public import Primitives
 /// node, offset and error bound of each entry, as varints.
 public struct ClockProbes: Sendable {
     /// The interval between probes.
-    public static let interval = Instant.Span.milliseconds(500)
+    public static let interval = Instant.TimeAmount.milliseconds(500)
     /// The shorter interval used while some peers' offsets are unknown, since the node may have to lead soon,
     /// and the number of probes for which it applies.
-    static let firstInterval = Instant.Span.milliseconds(50), firstQuestions: UInt64 = 100
+    static let startupInterval = Instant.TimeAmount.milliseconds(50), startupProbes: UInt64 = 100
     /// The maximum number of peers in a row.
-    static let longestRow = 64
+    static let maxRowLength = 64
     /// The maximum number of outstanding probes.
-    static let mostAsked = 32
+    static let maxOutstanding = 32
 
     /// One node's estimate of a peer's clock offset: the peer's time minus its own, in microseconds.
     public struct Entry: Sendable, Equatable {
@@ -31,24 +31,24 @@ public struct ClockProbes: Sendable {
     /// The offsets that each peer has reported, and when the report arrived.
     public private(set) var rows: [NodeID: (entries: [Entry], heard: Instant)] = [:]
     /// The number of probes sent, responses accepted, and invalid or unexpected messages.
-    public private(set) var asked: UInt64 = 0, answered: UInt64 = 0, refused: UInt64 = 0
+    public private(set) var probesSent: UInt64 = 0, responsesAccepted: UInt64 = 0, rejected: UInt64 = 0
     /// When the next probe is due.
     public private(set) var deadline: Instant
 
     private var peers: [NodeID]
-    private var turn = 0
-    private var random: SeededGenerator
-    private var waiting: [(number: UInt64, peer: NodeID, asked: Instant)] = []
+    private var nextPeerIndex = 0
+    private var random: SeededRandom
+    private var outstanding: [(number: UInt64, peer: NodeID, asked: Instant)] = []
 
     /// Creates a prober for these peers. The first probe is due immediately.
     public init(peers: [NodeID], seed: UInt64, at now: Instant) {
         self.peers = peers
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
         deadline = peers.isEmpty ? .never : now
     }
 
     /// Replaces the set of peers to probe.
-    public mutating func ask(_ peers: [NodeID], at now: Instant) {
+    public mutating func setPeers(_ peers: [NodeID], at now: Instant) {
         self.peers = peers
         rows = rows.filter { peers.contains($0.key) }
         deadline = peers.isEmpty ? .never : now
@@ -58,17 +58,17 @@ public struct ClockProbes: Sendable {
     /// probes.
     public mutating func wake(at now: Instant) -> (peer: NodeID, payload: [UInt8])? {
         guard deadline <= now, !peers.isEmpty else { return nil }
-        let isNew = offsets.count < peers.count && asked < Self.firstQuestions
-        deadline = now + (isNew ? Self.firstInterval : Self.interval)
-        let peer = peers[turn % peers.count]
-        turn += 1
-        if waiting.count == Self.mostAsked { waiting.removeFirst() }
-        let number = random.next()
-        waiting.append((number, peer, now))
-        asked += 1
+        let isNew = offsets.count < peers.count && probesSent < Self.startupProbes
+        deadline = now + (isNew ? Self.startupInterval : Self.interval)
+        let peer = peers[nextPeerIndex % peers.count]
+        nextPeerIndex += 1
+        if outstanding.count == Self.maxOutstanding { outstanding.removeFirst() }
+        let nonce = random.next()
+        outstanding.append((nonce, peer, now))
+        probesSent += 1
         var writer = ByteWriter(capacity: 9)
         writer.byte(ClockMessage.question.rawValue)
-        writer.fixed(number)
+        writer.fixed(nonce)
         return (peer, writer.take())
     }
 
@@ -81,22 +81,22 @@ public struct ClockProbes: Sendable {
         do throws(ByteReaderError) {
             switch ClockMessage(rawValue: try reader.byte()) {
             case .question:
-                let number = try reader.fixed(UInt64.self)
+                let nonce = try reader.fixed(UInt64.self)
                 try reader.expectEnd()
-                return answer(to: number, at: now, clock: clock)
-            case .answer: try take(&reader, from: peer, at: now)
-            case nil: refused += 1
+                return response(to: nonce, at: now, clock: clock)
+            case .answer: try handleResponse(&reader, from: peer, at: now)
+            case nil: rejected += 1
             }
         } catch {
-            refused += 1
+            rejected += 1
         }
         return nil
     }
 
-    private func answer(to number: UInt64, at now: Instant, clock: Int64) -> [UInt8] {
+    private func response(to nonce: UInt64, at now: Instant, clock: Int64) -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         writer.byte(ClockMessage.answer.rawValue)
-        writer.fixed(number)
+        writer.fixed(nonce)
         writer.fixed(clock)
         let row = row(at: now, clock: clock)
         writer.varint(UInt64(row.count))
@@ -108,13 +108,13 @@ public struct ClockProbes: Sendable {
         return writer.take()
     }
 
-    private mutating func take(
+    private mutating func handleResponse(
         _ reader: inout ByteReader, from peer: NodeID, at now: Instant
     ) throws(ByteReaderError) {
-        let number = try reader.fixed(UInt64.self)
+        let nonce = try reader.fixed(UInt64.self)
         let clock = try reader.fixed(Int64.self)
         let count = try reader.count()
-        guard count <= Self.longestRow else { throw .malformed }
+        guard count <= Self.maxRowLength else { throw .malformed }
         var entries: [Entry] = []
         for _ in 0..<count {
             let node = try reader.counter(NodeID.self)
@@ -125,21 +125,21 @@ public struct ClockProbes: Sendable {
         try reader.expectEnd()
         // Limit the time to about 2,000 years from the epoch, so that later arithmetic can't overflow.
         guard abs(clock / 1_000_000) < 63_000_000_000,
-            let place = waiting.firstIndex(where: { $0.number == number && $0.peer == peer })
+            let index = outstanding.firstIndex(where: { $0.number == nonce && $0.peer == peer })
         else {
-            refused += 1
+            rejected += 1
             return
         }
-        let question = waiting.remove(at: place)
-        offsets.note(ClockExchange(asked: question.asked, answered: now, peerClock: clock), with: peer)
+        let request = outstanding.remove(at: index)
+        offsets.record(ClockExchange(sentAt: request.asked, receivedAt: now, peerClock: clock), with: peer)
         rows[peer] = (entries, now)
-        answered += 1
+        responsesAccepted += 1
     }
 
     /// Returns this node's estimates of its peers' offsets, given its own wall-clock time `clock`.
     public func row(at now: Instant, clock: Int64) -> [Entry] {
         var row: [Entry] = []
-        for peer in peers.prefix(Self.longestRow) {
+        for peer in peers.prefix(Self.maxRowLength) {
             guard let offset = offsets.offset(of: peer, at: now, wall: clock) else { continue }
             row.append(Entry(node: peer, estimate: offset.estimate, error: offset.error))
         }

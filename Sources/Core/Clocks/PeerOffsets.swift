@@ -6,24 +6,24 @@ public import Primitives
 /// The bounds of a clock offset (a peer's time minus this machine's), in microseconds.
 public struct OffsetInterval: Sendable, Equatable {
     /// The smallest and largest possible offset.
-    public var least, most: Int64
+    public var lowerBound, upperBound: Int64
 
     /// Creates an interval. `lowerBound` must not exceed `upperBound`.
-    public init(least: Int64, most: Int64) {
-        precondition(least <= most)
-        self.least = least
-        self.most = most
+    public init(lowerBound: Int64, upperBound: Int64) {
+        precondition(lowerBound <= upperBound)
+        self.lowerBound = lowerBound
+        self.upperBound = upperBound
     }
 
-    init(at offset: Int64) { (least, most) = (offset, offset) }
+    init(at offset: Int64) { (lowerBound, upperBound) = (offset, offset) }
 
     /// The best estimate, which is the midpoint.
-    public var estimate: Int64 { least + (most - least) / 2 }
+    public var estimate: Int64 { lowerBound + (upperBound - lowerBound) / 2 }
     /// The maximum error of ``estimate``.
-    public var error: Int64 { (most - least + 1) / 2 }
+    public var error: Int64 { (upperBound - lowerBound + 1) / 2 }
 
     func widened(by margin: Int64) -> OffsetInterval {
-        OffsetInterval(least: least - margin, most: most + margin)
+        OffsetInterval(lowerBound: lowerBound - margin, upperBound: upperBound + margin)
     }
 }
 
@@ -31,19 +31,19 @@ public struct OffsetInterval: Sendable, Equatable {
 /// (Cristian, "Probabilistic clock synchronization", 1989).
 public struct ClockExchange: Sendable {
     /// When the request was sent and the response received, on this machine's monotonic clock.
-    public var asked, answered: Instant
+    public var sentAt, receivedAt: Instant
     /// The time that the peer reported, in microseconds since 1970.
     public var peerClock: Int64
 
     /// Creates an exchange.
-    public init(asked: Instant, answered: Instant, peerClock: Int64) {
-        self.asked = asked
-        self.answered = answered
+    public init(sentAt: Instant, receivedAt: Instant, peerClock: Int64) {
+        self.sentAt = sentAt
+        self.receivedAt = receivedAt
         self.peerClock = peerClock
     }
 
     /// The round-trip time.
-    public var roundTrip: Instant.Span { answered - asked }
+    public var roundTrip: Instant.TimeAmount { receivedAt - sentAt }
 }
 
 /// The peers' clock offsets, estimated from the exchanges of the last few minutes.
@@ -52,13 +52,13 @@ public struct ClockExchange: Sendable {
 /// offsets equally and invalidates none of them.
 public struct PeerOffsets: Sendable {
     /// The number of exchanges kept per peer.
-    static let kept = 8
+    static let maxExchanges = 8
     /// The age after which an exchange is ignored.
-    static let longest = Instant.Span.seconds(300)
+    static let maxAge = Instant.TimeAmount.seconds(300)
     /// Exchanges with a longer round trip are too imprecise to keep.
-    static let slowest = Instant.Span.seconds(5)
+    static let maxRoundTrip = Instant.TimeAmount.seconds(5)
     /// The maximum relative drift of two clocks, in parts per million: 100 for each quartz oscillator.
-    static let drift: Int64 = 200
+    static let maxDriftPPM: Int64 = 200
 
     private var exchanges: [NodeID: [ClockExchange]] = [:]
 
@@ -70,15 +70,15 @@ public struct PeerOffsets: Sendable {
 
     /// Records an exchange. Earlier exchanges that contradict it are dropped, because the peer's clock must
     /// have been stepped.
-    public mutating func note(_ exchange: ClockExchange, with peer: NodeID) {
-        guard exchange.roundTrip >= .zero, exchange.roundTrip <= Self.slowest else { return }
-        let new = Self.interval(of: exchange, at: exchange.answered)
+    public mutating func record(_ exchange: ClockExchange, with peer: NodeID) {
+        guard exchange.roundTrip >= .zero, exchange.roundTrip <= Self.maxRoundTrip else { return }
+        let new = Self.interval(of: exchange, at: exchange.receivedAt)
         var known = exchanges[peer] ?? []
         known.removeAll { old in
-            let old = Self.interval(of: old, at: exchange.answered)
-            return old.most < new.least || new.most < old.least
+            let old = Self.interval(of: old, at: exchange.receivedAt)
+            return old.upperBound < new.lowerBound || new.upperBound < old.lowerBound
         }
-        if known.count == Self.kept { known.removeFirst() }
+        if known.count == Self.maxExchanges { known.removeFirst() }
         known.append(exchange)
         exchanges[peer] = known
     }
@@ -87,34 +87,41 @@ public struct PeerOffsets: Sendable {
     /// there was no exchange in the last five minutes.
     public func offset(of peer: NodeID, at now: Instant, wall: Int64) -> OffsetInterval? {
         var best: OffsetInterval?
-        for exchange in exchanges[peer] ?? [] where now - exchange.answered <= Self.longest {
+        for exchange in exchanges[peer] ?? [] where now - exchange.receivedAt <= Self.maxAge {
             let interval = Self.interval(of: exchange, at: now)
             // Every interval contains the true offset, so intersect them.
             best =
                 best.map {
-                    let least = max($0.least, interval.least)
-                    return OffsetInterval(least: least, most: max(least, min($0.most, interval.most)))
+                    let lowerBound = max($0.lowerBound, interval.lowerBound)
+                    return OffsetInterval(
+                        lowerBound: lowerBound,
+                        upperBound: max(lowerBound, min($0.upperBound, interval.upperBound)))
                 } ?? interval
         }
         let origin = wall - now.nanoseconds / 1_000
-        return best.map { OffsetInterval(least: $0.least - origin, most: $0.most - origin) }
+        return best.map {
+            OffsetInterval(lowerBound: $0.lowerBound - origin, upperBound: $0.upperBound - origin)
+        }
     }
 
     /// Returns the shortest round-trip time to a peer and the age of the latest exchange.
-    public func latest(of peer: NodeID, at now: Instant) -> (roundTrip: Instant.Span, age: Instant.Span)? {
+    public func latest(of peer: NodeID, at now: Instant) -> (
+        roundTrip: Instant.TimeAmount, age: Instant.TimeAmount
+    )? {
         guard let known = exchanges[peer], let last = known.last,
             let shortest = known.map(\.roundTrip).min()
         else { return nil }
-        return (shortest, now - last.answered)
+        return (shortest, now - last.receivedAt)
     }
 
     /// Returns the bounds of the peer's time minus the local monotonic clock.
     private static func interval(of exchange: ClockExchange, at now: Instant) -> OffsetInterval {
         // Allow one microsecond for rounding in the peer's time and in the instants.
-        let least = exchange.peerClock - exchange.answered.nanoseconds / 1_000 - 1
-        let most = exchange.peerClock - exchange.asked.nanoseconds / 1_000 + 1
-        let age = max(0, (now - exchange.answered).microseconds)
-        return OffsetInterval(least: least, most: most).widened(by: age * drift / 1_000_000)
+        let lowerBound = exchange.peerClock - exchange.receivedAt.nanoseconds / 1_000 - 1
+        let upperBound = exchange.peerClock - exchange.sentAt.nanoseconds / 1_000 + 1
+        let age = max(0, (now - exchange.receivedAt).microseconds)
+        return OffsetInterval(lowerBound: lowerBound, upperBound: upperBound).widened(
+            by: age * maxDriftPPM / 1_000_000)
     }
 }
 
@@ -140,8 +147,8 @@ public struct ClockAgreement: Sendable, Equatable {
         guard offsets.count + 1 >= majority else { return nil }
         var margin: Int64 = 0
         while margin < 16_000_000 {
-            let all = [OffsetInterval(least: 0, most: 0)] + offsets
-            let (interval, agreeing) = Self.smallest(all.map { $0.widened(by: margin) })
+            let all = [OffsetInterval(lowerBound: 0, upperBound: 0)] + offsets
+            let (interval, agreeing) = Self.bestIntersection(all.map { $0.widened(by: margin) })
             if agreeing >= majority {
                 self.init(interval: interval, agreeing: agreeing, clocks: clocks, disagreement: margin)
                 return
@@ -160,19 +167,19 @@ public struct ClockAgreement: Sendable, Equatable {
 
     /// Marzullo's algorithm. Returns the smallest interval contained in the largest number of `intervals`,
     /// and that number.
-    static func smallest(_ intervals: [OffsetInterval]) -> (OffsetInterval, Int) {
+    static func bestIntersection(_ intervals: [OffsetInterval]) -> (OffsetInterval, Int) {
         precondition(!intervals.isEmpty)
         // At equal positions, sort starts before ends, because intervals that touch share a point.
         var edges: [(place: Int64, isEnd: Bool)] = []
         for interval in intervals {
-            edges.append((interval.least, false))
-            edges.append((interval.most, true))
+            edges.append((interval.lowerBound, false))
+            edges.append((interval.upperBound, true))
         }
         edges.sort { ($0.place, $0.isEnd ? 1 : 0) < ($1.place, $1.isEnd ? 1 : 0) }
         var open = 0
-        var most = 0
+        var bestCount = 0
         var best = intervals[0]
-        for (place, edge) in edges.enumerated() {
+        for (index, edge) in edges.enumerated() {
             guard !edge.isEnd else {
                 open -= 1
                 continue
@@ -180,13 +187,13 @@ public struct ClockAgreement: Sendable, Equatable {
             open += 1
             // The next edge ends the candidate. If it is another start, the next iteration finds a better
             // one.
-            guard open >= most, place + 1 < edges.count else { continue }
-            let found = OffsetInterval(least: edge.place, most: edges[place + 1].place)
-            if open > most || found.most - found.least < best.most - best.least {
-                most = open
+            guard open >= bestCount, index + 1 < edges.count else { continue }
+            let found = OffsetInterval(lowerBound: edge.place, upperBound: edges[index + 1].place)
+            if open > bestCount || found.upperBound - found.lowerBound < best.upperBound - best.lowerBound {
+                bestCount = open
                 best = found
             }
         }
-        return (best, most)
+        return (best, bestCount)
     }
 }

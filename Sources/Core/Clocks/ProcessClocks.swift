@@ -37,7 +37,7 @@ public enum ClockKind: String, Sendable {
 public enum ClockError: Error, Sendable, Equatable {
     /// The hybrid time is too far ahead of this machine's clock. One of the two is wrong, and adopting the
     /// time would spread the error to all nodes.
-    case ahead(milliseconds: Int64, most: Instant.Span)
+    case ahead(milliseconds: Int64, limit: Instant.TimeAmount)
     /// A counter is implausibly large: it has reached ``ProcessClocks/maxCount``.
     case tooLarge(ClockKind)
     /// The merged vector would exceed the maximum number of processes.
@@ -49,12 +49,12 @@ public enum ClockError: Error, Sendable, Equatable {
 public struct ProcessClocks: Sendable {
     /// The maximum event count. JSON numbers up to this value are exact in all implementations (RFC 8259,
     /// section 6).
-    public static let most: UInt64 = (1 << 53) - 1
+    public static let maxCount: UInt64 = (1 << 53) - 1
 
     /// The process's name in vectors.
     public let name: String
     /// How far an incoming hybrid time may be ahead of this machine's clock.
-    public let maximumSkew: Instant.Span
+    public let maximumSkew: Instant.TimeAmount
     /// The Lamport clock: 0 before the first event.
     public private(set) var lamport: UInt64 = 0
     /// The hybrid logical clock.
@@ -63,7 +63,7 @@ public struct ProcessClocks: Sendable {
     public private(set) var vector = VectorTime()
 
     /// Creates the clocks of a process that has had no events.
-    public init(name: String, maximumSkew: Instant.Span = .seconds(10)) {
+    public init(name: String, maximumSkew: Instant.TimeAmount = .seconds(10)) {
         self.name = name
         self.maximumSkew = maximumSkew
     }
@@ -81,12 +81,12 @@ public struct ProcessClocks: Sendable {
     /// - Throws: ``ClockError`` if the stamp is rejected. The clocks are then unchanged.
     public mutating func observe(_ stamp: Stamp, at wall: WallTime) throws(ClockError) {
         if let hybrid = stamp.hybrid { try check(hybrid, at: wall) }
-        if let lamport = stamp.lamport, lamport >= Self.most { throw .tooLarge(.lamport) }
-        guard stamp.vector?.counts.values.allSatisfy({ $0 < Self.most }) ?? true else {
+        if let lamport = stamp.lamport, lamport >= Self.maxCount { throw .tooLarge(.lamport) }
+        guard stamp.vector?.counts.values.allSatisfy({ $0 < Self.maxCount }) ?? true else {
             throw .tooLarge(.vector)
         }
         let merged = stamp.vector.map { vector.merged(with: $0) } ?? vector
-        guard merged.counts.count + (merged[name] == 0 ? 1 : 0) <= VectorTime.most else {
+        guard merged.counts.count + (merged[name] == 0 ? 1 : 0) <= VectorTime.maxProcesses else {
             throw .tooManyProcesses
         }
         advance(
@@ -95,7 +95,7 @@ public struct ProcessClocks: Sendable {
 
     /// Returns the timestamp for an outgoing internal message between nodes. Such messages advance only the
     /// hybrid clock, so that the other clocks count only the process's events.
-    public mutating func departure(at wall: WallTime) -> HybridTime {
+    public mutating func timestampForSend(at wall: WallTime) -> HybridTime {
         hybrid = max(HybridTime(wall), hybrid.next)
         return hybrid
     }
@@ -109,9 +109,9 @@ public struct ProcessClocks: Sendable {
     }
 
     private func check(_ time: HybridTime, at wall: WallTime) throws(ClockError) {
-        let (ahead, isFar) = time.wall.milliseconds.subtractingReportingOverflow(wall.milliseconds)
-        guard time.wall <= wall || !isFar && ahead <= Int64(maximumSkew.milliseconds) else {
-            throw .ahead(milliseconds: isFar ? .max : ahead, most: maximumSkew)
+        let (ahead, overflowed) = time.wall.milliseconds.subtractingReportingOverflow(wall.milliseconds)
+        guard time.wall <= wall || !overflowed && ahead <= Int64(maximumSkew.milliseconds) else {
+            throw .ahead(milliseconds: overflowed ? .max : ahead, limit: maximumSkew)
         }
     }
 
@@ -122,6 +122,6 @@ public struct ProcessClocks: Sendable {
         self.lamport = lamport + 1
         self.hybrid = max(HybridTime(wall), hybrid.next)
         self.vector = vector
-        self.vector.count(name)
+        self.vector.increment(name)
     }
 }

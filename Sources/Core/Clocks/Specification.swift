@@ -31,8 +31,9 @@ public enum ClockCause: String, SpecifiedCause {
     public var condition: String {
         switch self {
         case .disagreed:
-            "the clock differs from the majority's time by more than \(ClockGuard.bound / 1_000) ms"
-        case .agreed: "the clock is back within \(ClockGuard.nearness / 1_000) ms of the majority's time"
+            "the clock differs from the majority's time by more than \(ClockGuard.maxOffset / 1_000) ms"
+        case .agreed:
+            "the clock is back within \(ClockGuard.recoveryOffset / 1_000) ms of the majority's time"
         case .alone: "for an hour too few clocks were known, or no majority of them agreed"
         }
     }

@@ -3,7 +3,7 @@
 /// Unlike a scalar timestamp, it shows whether two events are concurrent.
 public struct VectorTime: Hashable, Sendable {
     /// The maximum number of processes in a vector.
-    public static let most = 1_024
+    public static let maxProcesses = 1_024
 
     /// The nonzero counts, by process name.
     public private(set) var counts: [String: UInt64] = [:]
@@ -14,7 +14,7 @@ public struct VectorTime: Hashable, Sendable {
     /// Creates a vector from the nonzero counts. Returns nil if there are more than ``maxProcesses``.
     public init?(_ counts: [String: UInt64]) {
         self.counts = counts.filter { $0.value > 0 }
-        if self.counts.count > Self.most { return nil }
+        if self.counts.count > Self.maxProcesses { return nil }
     }
 
     /// The number of known events of a process.
@@ -39,7 +39,7 @@ public struct VectorTime: Hashable, Sendable {
         return merged
     }
 
-    mutating func count(_ process: String) { counts[process, default: 0] += 1 }
+    mutating func increment(_ process: String) { counts[process, default: 0] += 1 }
 }
 
 /// The causal order of two timestamps and their events (Lamport 1978).

@@ -13,14 +13,14 @@ public struct Configuration: Sendable, Equatable {
     /// Creates a configuration. The arguments are sorted and deduplicated, and voters are removed from
     /// `learners`.
     public init(voters: [NodeID], outgoing: [NodeID] = [], learners: [NodeID] = []) {
-        let voters = Self.ordered(voters)
-        let outgoing = Self.ordered(outgoing)
+        let voters = Self.sortedUnique(voters)
+        let outgoing = Self.sortedUnique(outgoing)
         self.voters = voters
         self.outgoing = outgoing
-        self.learners = Self.ordered(learners).filter { !voters.contains($0) && !outgoing.contains($0) }
+        self.learners = Self.sortedUnique(learners).filter { !voters.contains($0) && !outgoing.contains($0) }
     }
 
-    private static func ordered(_ nodes: [NodeID]) -> [NodeID] {
+    private static func sortedUnique(_ nodes: [NodeID]) -> [NodeID] {
         var result: [NodeID] = []
         for node in nodes.sorted() where result.last != node { result.append(node) }
         return result
@@ -42,7 +42,7 @@ public struct Configuration: Sendable, Equatable {
     public func contains(_ node: NodeID) -> Bool { isVoter(node) || learners.contains(node) }
 
     /// Every member once, in ascending order.
-    public var members: [NodeID] { Self.ordered(voters + outgoing + learners) }
+    public var members: [NodeID] { Self.sortedUnique(voters + outgoing + learners) }
 
     /// Whether `next` may follow this configuration in the log: either only learners change, or joint
     /// consensus is entered or left (thesis 4.3).
@@ -119,7 +119,7 @@ extension Configuration: CustomStringConvertible {
 }
 
 /// A configuration and its log index.
-public struct PlacedConfiguration: Sendable, Equatable {
+public struct IndexedConfiguration: Sendable, Equatable {
     /// The index of the entry or snapshot that contains the configuration.
     public var index: LogIndex
     /// The members from that entry on.

@@ -4,7 +4,7 @@ import Primitives
 /// the messages that must wait for those writes.
 struct Durability: Sendable {
     /// A persist that was requested and has not completed.
-    private struct Underway: Sendable {
+    private struct InFlightPersist: Sendable {
         let sequence: UInt64
         let term: Term
         let vote: NodeID?
@@ -21,7 +21,7 @@ struct Durability: Sendable {
     private(set) var index: LogIndex
 
     private var lastSequence: UInt64 = 0
-    private var underway: [Underway] = []
+    private var inFlight: [InFlightPersist] = []
     private var persistedCommit: LogIndex
 
     // Pending for the next persist:
@@ -44,7 +44,7 @@ struct Durability: Sendable {
     }
 
     /// Records that the term or the vote has changed.
-    mutating func noteHardState() { isHardStateDirty = true }
+    mutating func markHardStateDirty() { isHardStateDirty = true }
 
     /// Queues an entry for the next persist.
     mutating func append(_ entry: Entry) { entries.append(entry) }
@@ -70,15 +70,15 @@ struct Durability: Sendable {
         self.index = min(self.index, index.previous)
         while let last = entries.last, last.index >= index { entries.removeLast() }
         if isPlanted(.oldSyncCountsForNew) { return }
-        for place in underway.indices where underway[place].lastIndex >= index {
-            underway[place].lastIndex = index.previous
+        for slot in inFlight.indices where inFlight[slot].lastIndex >= index {
+            inFlight[slot].lastIndex = index.previous
         }
     }
 
     /// Restarts the log after a durable snapshot.
     mutating func reset(to position: LogPosition) {
-        for place in underway.indices {
-            underway[place].lastIndex = min(underway[place].lastIndex, position.index)
+        for slot in inFlight.indices {
+            inFlight[slot].lastIndex = min(inFlight[slot].lastIndex, position.index)
         }
         index = position.index
         entries.removeAll()
@@ -91,13 +91,14 @@ struct Durability: Sendable {
         guard writes || !messages.isEmpty else { return nil }
         lastSequence += 1
         // The commit index need not be durable, so it is only piggybacked on other writes.
-        let carriesState = isHardStateDirty || (writes && state.commit > persistedCommit)
+        let includesHardState = isHardStateDirty || (writes && state.commit > persistedCommit)
         let persist = Persist(
-            sequence: lastSequence, hardState: carriesState ? state : nil, resetTo: resetTo, entries: entries,
+            sequence: lastSequence, hardState: includesHardState ? state : nil, resetTo: resetTo,
+            entries: entries,
             thenSend: messages)
-        if carriesState { persistedCommit = state.commit }
-        underway.append(
-            Underway(sequence: lastSequence, term: state.term, vote: state.vote, lastIndex: lastIndex))
+        if includesHardState { persistedCommit = state.commit }
+        inFlight.append(
+            InFlightPersist(sequence: lastSequence, term: state.term, vote: state.vote, lastIndex: lastIndex))
         isHardStateDirty = false
         resetTo = nil
         entries = []
@@ -111,12 +112,12 @@ struct Durability: Sendable {
             sequence <= lastSequence, "persist \(sequence) was never requested; the latest is \(lastSequence)"
         )
         var done = 0
-        while done < underway.count, underway[done].sequence <= sequence {
-            term = underway[done].term
-            vote = underway[done].vote
-            index = max(index, underway[done].lastIndex)
+        while done < inFlight.count, inFlight[done].sequence <= sequence {
+            term = inFlight[done].term
+            vote = inFlight[done].vote
+            index = max(index, inFlight[done].lastIndex)
             done += 1
         }
-        underway.removeFirst(done)
+        inFlight.removeFirst(done)
     }
 }

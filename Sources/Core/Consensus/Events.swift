@@ -41,18 +41,18 @@ public enum Event: Sendable, Equatable {
     case snapshotFailed(SnapshotReference)
     /// An abstaining node may vote: it has never voted or acknowledged anything, or it has regained every
     /// entry that it acknowledged.
-    case entitled
+    case becameEligible
     /// This peer has shown that the node lost votes or acknowledged entries, so the node abstains from now
     /// on.
-    case forgetful(NodeID)
+    case stateLost(NodeID)
     /// Another node knows that this entry is committed, so a node without it must not become leader. This
     /// node's own disk may lack entries that it reported as committed while it was leader.
     case committedElsewhere(LogPosition)
     /// Whether the disk is full or unresponsive. A node with degraded storage leads only if no other node
     /// does.
-    case hampered(Bool)
+    case storageDegraded(Bool)
     /// The leader's network link can't keep up with the write rate.
-    case overtaken
+    case linkSaturated
     /// The node's state can't be trusted: it still votes, but leads only if no other node can win.
     case outOfService
 }
@@ -69,7 +69,7 @@ public enum Effect: Sendable, Equatable {
     /// final once the commit index has passed it and it still has `term`.
     case proposed(first: LogIndex, count: Int, term: Term)
     /// This step's proposals were not appended and never will be.
-    case proposalRefused(count: Int, reason: ProposalRefusal)
+    case proposalRejected(count: Int, reason: ProposalRejection)
     /// All entries up to this index are committed and may be applied. The index never decreases.
     case committed(LogIndex)
     /// The read may be served once all entries up to `index` are applied.
@@ -86,7 +86,7 @@ public enum Effect: Sendable, Equatable {
 }
 
 /// The reason why proposals were rejected.
-public enum ProposalRefusal: Sendable, Equatable {
+public enum ProposalRejection: Sendable, Equatable {
     /// This node is not the leader.
     case notLeader
     /// A leadership transfer is in progress.
@@ -230,7 +230,7 @@ public struct Transition: Sendable, Equatable {
         /// The leader transferred leadership to this node.
         case transfer(from: NodeID)
         /// Leadership was transferred to a node whose log is behind this node's.
-        case heirLacks(NodeID)
+        case transfereeBehind(NodeID)
         /// The node is no longer a voter.
         case removed
         /// The leader was taken out of service.
@@ -250,7 +250,7 @@ public struct Transition: Sendable, Equatable {
             case .leaderFound: .leaderFound
             case .quorumLost: .quorumLost
             case .transfer: .transfer
-            case .heirLacks: .heirLacks
+            case .transfereeBehind: .heirLacks
             case .removed: .removed
             case .outOfService: .outOfService
             }
@@ -270,7 +270,7 @@ public struct Transition: Sendable, Equatable {
             case .leaderFound(let leader): "found leader \(leader)"
             case .quorumLost: "no contact with a quorum for an election timeout"
             case .transfer(let leader): "leadership transferred from \(leader)"
-            case .heirLacks(let heir): "the log of transferee \(heir) is behind"
+            case .transfereeBehind(let transferee): "the log of transferee \(transferee) is behind"
             case .removed: "no longer a voter"
             case .outOfService: "taken out of service"
             }

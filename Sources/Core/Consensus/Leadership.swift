@@ -14,14 +14,14 @@ struct Leadership: Sendable {
     var reads = ReadRounds()
     var transfer: Transfer?
     /// The peers that failed to take over in an automatic transfer.
-    var passedOver: [NodeID] = []
+    var failedTransferees: [NodeID] = []
     /// The earliest time of the next automatic transfer attempt.
-    var yieldsAt = Instant.zero
+    var nextAutoTransfer = Instant.zero
     /// Whether every other voter failed to take over in an automatic transfer.
     var isLastResort = false
 
     /// Returns the index of `node` in `peers`.
-    func place(of node: NodeID) -> Int? { peers.firstIndex { $0.id == node } }
+    func peerIndex(of node: NodeID) -> Int? { peers.firstIndex { $0.id == node } }
 
     /// A leadership transfer in progress.
     struct Transfer: Sendable {
@@ -29,7 +29,7 @@ struct Leadership: Sendable {
         let deadline: Instant
         /// Whether the target only needs the committed entries, because sending the whole log would take too
         /// long.
-        let isHurried: Bool
+        let isUrgent: Bool
     }
 }
 
@@ -37,20 +37,20 @@ struct Leadership: Sendable {
 struct Candidacy: Sendable {
     let isPreVote: Bool
     /// Each voter that has responded, and whether it granted its vote. An array, because it is short.
-    private var answers: [(node: NodeID, granted: Bool)] = []
+    private var votes: [(node: NodeID, granted: Bool)] = []
 
     init(isPreVote: Bool) { self.isPreVote = isPreVote }
 
     /// Records a vote. Only the first response from each node counts.
-    mutating func count(_ granted: Bool, from node: NodeID) {
-        if !answers.contains(where: { $0.node == node }) { answers.append((node, granted)) }
+    mutating func record(_ granted: Bool, from node: NodeID) {
+        if !votes.contains(where: { $0.node == node }) { votes.append((node, granted)) }
     }
 
     /// Whether a quorum has granted its votes.
-    func isWon(_ quorum: Quorum) -> Bool { quorum.isReached { answer(of: $0) == true } }
+    func isWon(_ quorum: Quorum) -> Bool { quorum.isReached { vote(of: $0) == true } }
 
     /// Whether a quorum can no longer be reached.
-    func isLost(_ quorum: Quorum) -> Bool { !quorum.isReached { answer(of: $0) != false } }
+    func isLost(_ quorum: Quorum) -> Bool { !quorum.isReached { vote(of: $0) != false } }
 
-    private func answer(of node: NodeID) -> Bool? { answers.first { $0.node == node }?.granted }
+    private func vote(of node: NodeID) -> Bool? { votes.first { $0.node == node }?.granted }
 }

@@ -5,12 +5,12 @@ import Primitives
 /// unknown.
 struct LogSizes: Sendable, Equatable {
     /// The minimum number of sizes retained. At most twice as many are stored.
-    static let kept = 1 << 16
+    static let retainedCount = 1 << 16
 
     /// The first entry whose size is known.
     private(set) var first: LogIndex
     /// The sum of the sizes before `first`, from an arbitrary origin.
-    private var before: UInt64 = 0
+    private var baseSum: UInt64 = 0
     /// The sum up to and including each entry from `first` on.
     private var sums: [UInt64] = []
 
@@ -19,23 +19,23 @@ struct LogSizes: Sendable, Equatable {
 
     /// Adds the next entry's size.
     mutating func append(_ bytes: Int) {
-        if sums.count == 2 * Self.kept {
-            before = sums[Self.kept - 1]
-            first = first + UInt64(Self.kept)
-            sums.removeFirst(Self.kept)
+        if sums.count == 2 * Self.retainedCount {
+            baseSum = sums[Self.retainedCount - 1]
+            first = first + UInt64(Self.retainedCount)
+            sums.removeFirst(Self.retainedCount)
         }
-        sums.append((sums.last ?? before) &+ UInt64(bytes))
+        sums.append((sums.last ?? baseSum) &+ UInt64(bytes))
     }
 
     /// Removes the entries from `index` on.
     mutating func truncate(from index: LogIndex) {
         guard index > first else { return self = LogSizes(after: index.previous) }
-        let kept = Int(index - first)
-        if kept < sums.count { sums.removeLast(sums.count - kept) }
+        let retainedCount = Int(index - first)
+        if retainedCount < sums.count { sums.removeLast(sums.count - retainedCount) }
     }
 
     /// Returns the total known size of the entries after `index`.
-    func bytes(after index: LogIndex) -> Int { Int((sums.last ?? before) &- sum(upTo: index)) }
+    func bytes(after index: LogIndex) -> Int { Int((sums.last ?? baseSum) &- sum(upTo: index)) }
 
     /// Returns the total known size of the entries in `range`.
     func bytes(in range: Range<LogIndex>) -> Int {
@@ -44,7 +44,7 @@ struct LogSizes: Sendable, Equatable {
 
     /// The sum up to and including `index`.
     private func sum(upTo index: LogIndex) -> UInt64 {
-        guard index >= first, !sums.isEmpty else { return before }
+        guard index >= first, !sums.isEmpty else { return baseSum }
         return sums[min(Int(index - first), sums.count - 1)]
     }
 

@@ -28,11 +28,11 @@ public struct LogTerms: Sendable, Equatable {
         guard index <= lastIndex, index >= base.index else { return nil }
         if let run = runs.last, index >= run.index { return run.term }
         guard index > base.index else { return base.term }
-        return runs[run(holding: index)].term
+        return runs[run(containing: index)].term
     }
 
     /// Returns the index in `runs` of the run that contains `index`, which must be the index of an entry.
-    private func run(holding index: LogIndex) -> Int {
+    private func run(containing index: LogIndex) -> Int {
         var low = 0
         var high = runs.count
         while high - low > 1 {
@@ -51,13 +51,13 @@ public struct LogTerms: Sendable, Equatable {
     public func lastPosition(notAfter limit: LogPosition) -> LogPosition {
         var index = min(limit.index, lastIndex)
         guard index > base.index else { return base }
-        var place = run(holding: index)
-        while runs[place].term > limit.term {
-            guard place > 0 else { return base }
-            index = runs[place].index.previous
-            place -= 1
+        var runIndex = run(containing: index)
+        while runs[runIndex].term > limit.term {
+            guard runIndex > 0 else { return base }
+            index = runs[runIndex].index.previous
+            runIndex -= 1
         }
-        return LogPosition(index: index, term: runs[place].term)
+        return LogPosition(index: index, term: runs[runIndex].term)
     }
 
     /// Adds `count` entries of `term`, which must not be less than the last one's.
@@ -82,8 +82,8 @@ public struct LogTerms: Sendable, Equatable {
         guard index > base.index, let term = term(at: index) else { return }
         base = LogPosition(index: index, term: term)
         guard index < lastIndex else { return runs.removeAll() }
-        let place = run(holding: index.next)
-        runs.removeFirst(place)
+        let runIndex = run(containing: index.next)
+        runs.removeFirst(runIndex)
         runs[0].index = index.next
     }
 }

@@ -170,7 +170,7 @@ public struct AppendResponse: Sendable, Equatable {
 
     /// A sentinel for the last index, meaning that the follower may have lost entries that it acknowledged.
     /// No real log reaches it.
-    public static let forgotten = LogIndex(.max)
+    public static let stateLost = LogIndex(.max)
 
     /// The `previous` of the request, so that the leader can recognise stale responses.
     public var previous: LogPosition

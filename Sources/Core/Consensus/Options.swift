@@ -6,21 +6,21 @@ extension Raft {
         /// This node's ID.
         public var id: NodeID
         /// The interval between a leader's heartbeats.
-        public var heartbeatInterval: Instant.Span = .milliseconds(100)
+        public var heartbeatInterval: Instant.TimeAmount = .milliseconds(100)
         /// How long a follower waits for a heartbeat before it starts a pre-vote, chosen randomly each time.
         /// A leader steps down after the upper bound without contact with a quorum. A node rejects votes if
         /// it had contact with a leader within the lower bound.
-        public var electionTimeout: Range<Instant.Span> =
+        public var electionTimeout: Range<Instant.TimeAmount> =
             .milliseconds(500) ..< .milliseconds(1000)
         /// How long a candidate waits for votes before it retries. Shorter than the election timeout, because
         /// repeating a pre-vote is not disruptive and a split vote should be cheap.
-        public var campaignTimeout: Range<Instant.Span> =
+        public var campaignTimeout: Range<Instant.TimeAmount> =
             .milliseconds(150) ..< .milliseconds(500)
         /// How long a follower waits before it starts a pre-vote when the leader's connections have closed.
-        public var disconnectDelay: Range<Instant.Span> =
+        public var disconnectDelay: Range<Instant.TimeAmount> =
             .milliseconds(1) ..< .milliseconds(50)
         /// The minimum time between two leadership transfers by this node because of a saturated link.
-        public var overtakenPause: Instant.Span = .seconds(300)
+        public var saturationCooldown: Instant.TimeAmount = .seconds(300)
         /// The maximum number of payload bytes in flight to one peer.
         public var maxBytesInFlight = 8 << 20
         /// The maximum number of appends in flight to one peer.
@@ -35,7 +35,7 @@ extension Raft {
         /// The maximum number of uncommitted entries.
         public var maxUncommittedEntries = 1 << 16
         /// The maximum number of reads waiting for a quorum, including those from followers.
-        public var maxOpenReads = 1 << 16
+        public var maxPendingReads = 1 << 16
 
         /// The defaults for node `id`.
         public init(id: NodeID) { self.id = id }
@@ -52,7 +52,7 @@ extension Raft {
         /// exactly that position (index and term), it is invalid: pass `LogTerms(after: snapshot.position)`.
         public var log: LogTerms
         /// The configurations among the entries of `log`, in ascending order.
-        public var configurations: [PlacedConfiguration]
+        public var configurations: [IndexedConfiguration]
         /// Whether the node may have lost votes or acknowledged entries. If so, it follows the leader but
         /// does not vote, campaign or count towards commits until ``Event/becameEligible``.
         public var abstains = false
@@ -60,7 +60,7 @@ extension Raft {
         /// Creates the restored state.
         public init(
             hardState: HardState, snapshot: SnapshotReference, log: LogTerms,
-            configurations: [PlacedConfiguration] = []
+            configurations: [IndexedConfiguration] = []
         ) {
             self.hardState = hardState
             self.snapshot = snapshot
@@ -72,7 +72,7 @@ extension Raft {
 
 extension Raft.Options {
     /// Traps if the options are invalid.
-    func check() {
+    func validate() {
         precondition(id != .zero, "the node ID must not be zero")
         precondition(heartbeatInterval > .zero, "the heartbeat interval must be positive")
         precondition(
@@ -83,6 +83,7 @@ extension Raft.Options {
         precondition(campaignTimeout.lowerBound > .zero && disconnectDelay.lowerBound >= .zero)
         precondition(maxAppendsInFlight > 0 && maxEntriesPerAppend > 0 && maxBytesPerAppend > 0)
         precondition(
-            maxUncommittedEntries <= LogSizes.kept, "at most \(LogSizes.kept) entries may be uncommitted")
+            maxUncommittedEntries <= LogSizes.retainedCount,
+            "at most \(LogSizes.retainedCount) entries may be uncommitted")
     }
 }

@@ -19,7 +19,7 @@ struct Progress: Sendable {
     private(set) var match = LogIndex.zero
     /// Invariant: `match < next`.
     private(set) var next: LogIndex
-    private(set) var window = Window()
+    private(set) var window = Inflights()
     /// The highest commit index sent to the peer, whether or not it arrived.
     var commitSent = LogIndex.zero
     /// The latest read round that the peer has acknowledged.
@@ -40,12 +40,12 @@ struct Progress: Sendable {
     }
 
     /// Records a response from the peer in this term.
-    mutating func heard(at now: Instant) { lastContact = now }
+    mutating func recordContact(at now: Instant) { lastContact = now }
 
     /// Records the peer's response to a heartbeat of `round`.
-    mutating func acknowledged(round answered: UInt64) {
-        round = max(round, answered)
-        confirmsRounds = answered > 0
+    mutating func acknowledged(round acknowledgedRound: UInt64) {
+        round = max(round, acknowledgedRound)
+        confirmsRounds = acknowledgedRound > 0
     }
 
     /// Records that a probe was sent. Nothing more is sent until the peer responds.
@@ -69,19 +69,19 @@ struct Progress: Sendable {
     /// Records that the peer's log matches up to `index`. `isInLog` is whether the leader's log still covers
     /// that index. Returns whether the match index advanced.
     mutating func matched(_ index: LogIndex, isInLog: Bool, at now: Instant) -> Bool {
-        var isNews = index > match
-        if isPlanted(.matchGoesBack) { isNews = true }
-        if isNews { match = index }
+        var advanced = index > match
+        if isPlanted(.matchGoesBack) { advanced = true }
+        if advanced { match = index }
         switch state {
-        case .probe where index.next >= next || isNews, .snapshot where isInLog:
+        case .probe where index.next >= next || advanced, .snapshot where isInLog:
             state = .replicate
             window.clear()
             next = match.next
         case .probe, .snapshot:
             next = max(next, match.next)
-            return isNews
+            return advanced
         case .replicate:
-            if isNews && window.hasUnknownSize {
+            if advanced && window.hasUnknownSize {
                 // The caller may have sent only a prefix of the requested range.
                 window.clear()
                 next = match.next
@@ -92,7 +92,7 @@ struct Progress: Sendable {
         }
         retries = 0
         awaitingSince = window.isEmpty ? nil : now
-        return isNews
+        return advanced
     }
 
     /// Handles the rejection of an append after `previous` by probing from `retry`. Stale rejections are
@@ -108,7 +108,7 @@ struct Progress: Sendable {
 
     /// Restarts replication to a peer that may have lost acknowledged entries. A stale report only costs a
     /// probe.
-    mutating func forgot(retry: LogIndex) {
+    mutating func lostState(retry: LogIndex) {
         guard match >= retry else { return }
         match = .zero
         commitSent = .zero
@@ -125,8 +125,8 @@ struct Progress: Sendable {
 
     /// Treats the appends in flight as lost if no response arrived in time. `timeout` is the initial wait,
     /// which doubles with each retry, up to three times.
-    mutating func retryIfLate(_ patience: Instant.Span, at now: Instant) {
-        guard let awaitingSince, now - awaitingSince >= patience * (1 << min(retries, 3)) else { return }
+    mutating func retryIfTimedOut(_ timeout: Instant.TimeAmount, at now: Instant) {
+        guard let awaitingSince, now - awaitingSince >= timeout * (1 << min(retries, 3)) else { return }
         retries += 1
         // In the other states the peer may already have everything before `next`, which is a better guess
         // than `match`.
@@ -143,7 +143,7 @@ struct Progress: Sendable {
 
 extension Progress {
     /// The appends in flight to a peer, oldest first.
-    struct Window: Sendable {
+    struct Inflights: Sendable {
         private var slots: [(last: LogIndex, bytes: Int)] = []
         private var head = 0
         private(set) var bytes = 0

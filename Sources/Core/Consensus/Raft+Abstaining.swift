@@ -6,35 +6,37 @@ import Primitives
 
 extension Raft {
     /// Stops abstaining.
-    mutating func entitled(at now: Instant, into effects: inout [Effect]) {
+    mutating func becomeEligible(at now: Instant, into effects: inout [Effect]) {
         guard abstains else { return }
         abstains = false
         // Send the withheld acknowledgement, so that the leader does not resend those entries.
-        if role == .follower, let leader, heldOfLeader > commit, let held = log.term(at: heldOfLeader) {
-            let position = LogPosition(index: heldOfLeader, term: held)
-            acknowledge(upTo: heldOfLeader, position, to: leader, into: &effects)
+        if role == .follower, let leader, leaderMatchIndex > commit,
+            let matchedTerm = log.term(at: leaderMatchIndex)
+        {
+            let position = LogPosition(index: leaderMatchIndex, term: matchedTerm)
+            acknowledge(upTo: leaderMatchIndex, position, to: leader, into: &effects)
         }
         // The election deadline may have passed while the node abstained.
         if electionDeadline <= now { electionDeadline = now + generator.next(in: options.campaignTimeout) }
-        let questions = postponed
-        postponed = []
-        for (question, since) in questions
+        let requests = postponedVoteRequests
+        postponedVoteRequests = []
+        for (request, since) in requests
         where leader == nil && now - since < options.electionTimeout.lowerBound {
-            receive(question, at: now, into: &effects)
+            receive(request, at: now, into: &effects)
         }
     }
 
     /// Defers a vote request that this node would grant if it were eligible. A node that has just started
     /// will soon be eligible, whereas a rejected candidate would retry only later.
-    mutating func postpone(_ question: Message, at now: Instant) {
-        postponed.removeAll { $0.question.from == question.from }
-        postponed.append((question, now))
+    mutating func postpone(_ request: Message, at now: Instant) {
+        postponedVoteRequests.removeAll { $0.question.from == request.from }
+        postponedVoteRequests.append((request, now))
     }
 
     /// Steps down and starts abstaining, after a peer has shown that this node lost state.
-    mutating func forgetful(as peer: NodeID, at now: Instant, into effects: inout [Effect]) {
+    mutating func handleStateLost(reportedBy peer: NodeID, at now: Instant, into effects: inout [Effect]) {
         abstains = true
-        heldOfLeader = .zero
+        leaderMatchIndex = .zero
         guard role != .follower else { return }
         let reason: Transition.Reason = role == .preCandidate ? .preVoteLost : .laterTerm(from: peer)
         enter(.follower, term, nil, because: reason, at: now, into: &effects)
@@ -42,10 +44,10 @@ extension Raft {
 
     /// Records a vote for this term's leader, which is harmless now. The node may have lost an earlier vote
     /// in this term, and must not vote again once it is eligible.
-    mutating func settleVote(on leader: NodeID) {
+    mutating func recordVote(for leader: NodeID) {
         guard vote == nil else { return }
         vote = leader
-        durability.noteHardState()
+        durability.markHardStateDirty()
     }
 
     /// Adopts the leader's commit index, as far as this node's log matches, and acknowledges only up to it,
@@ -53,7 +55,7 @@ extension Raft {
     mutating func acknowledgeCommitted(
         _ known: LogIndex, to leader: NodeID, into effects: inout [Effect]
     ) {
-        commit = max(commit, min(known, heldOfLeader))
+        commit = max(commit, min(known, leaderMatchIndex))
         let position = LogPosition(index: commit, term: log.term(at: commit) ?? .zero)
         acknowledge(upTo: commit, position, to: leader, into: &effects)
     }

@@ -9,7 +9,7 @@ extension Raft {
             let next = try? Configuration(decoding: payload)
         {
             append(.noop, payload: [])
-            return configurations.append(PlacedConfiguration(index: log.lastIndex, configuration: next))
+            return configurations.append(IndexedConfiguration(index: log.lastIndex, configuration: next))
         }
         append(Entry(index: log.lastIndex.next, term: term, kind: kind, payload: payload))
     }
@@ -21,7 +21,7 @@ extension Raft {
         // Thesis 4.1: "the cluster configuration […] takes effect on each server as soon as it is added to
         // that server's log".
         if entry.kind == .configuration, let configuration = try? Configuration(decoding: entry.payload) {
-            configurations.append(PlacedConfiguration(index: entry.index, configuration: configuration))
+            configurations.append(IndexedConfiguration(index: entry.index, configuration: configuration))
         }
         durability.append(entry)
     }
@@ -39,8 +39,8 @@ extension Raft {
 
     /// Thesis, figure 3.1: "If command received from client: append entry to local log".
     mutating func propose(_ proposals: [Proposal], into effects: inout [Effect]) {
-        if let reason = refusal(of: proposals) {
-            return effects.append(.proposalRefused(count: proposals.count, reason: reason))
+        if let reason = rejection(of: proposals) {
+            return effects.append(.proposalRejected(count: proposals.count, reason: reason))
         }
         effects.append(.proposed(first: log.lastIndex.next, count: proposals.count, term: term))
         var changesMembers = false
@@ -51,16 +51,16 @@ extension Raft {
         if changesMembers { trackPeers(next: log.lastIndex.next) }
     }
 
-    private func refusal(of proposals: [Proposal]) -> ProposalRefusal? {
+    private func rejection(of proposals: [Proposal]) -> ProposalRejection? {
         guard let leadership else { return .notLeader }
         // Thesis 3.10: "The prior leader stops accepting new client requests."
         var isTransferring = leadership.transfer != nil
         if isPlanted(.proposesDuringTransfer) { isTransferring = false }
         if isTransferring { return .transferring }
-        let waiting = Int(log.lastIndex - commit)
-        if waiting > 0 {
+        let uncommitted = Int(log.lastIndex - commit)
+        if uncommitted > 0 {
             let bytes = proposals.reduce(sizes.bytes(after: commit)) { $0 + $1.payload.count }
-            guard waiting + proposals.count <= options.maxUncommittedEntries,
+            guard uncommitted + proposals.count <= options.maxUncommittedEntries,
                 bytes <= options.maxUncommittedBytes
             else { return .tooMuchUncommitted }
         }
@@ -98,7 +98,7 @@ extension Raft {
         guard hasPrevious else {
             if isPlanted(.commitsBeyondMatch) { commit = max(commit, min(append.commit, log.lastIndex)) }
             let hint = log.lastPosition(notAfter: append.previous)
-            let last = abstains ? AppendResponse.forgotten : log.lastIndex
+            let last = abstains ? AppendResponse.stateLost : log.lastIndex
             let response = AppendResponse(
                 previous: append.previous, outcome: .rejected(hint: hint, last: last))
             return send(.appendResponse(response), to: sender, into: &effects)
@@ -118,7 +118,7 @@ extension Raft {
         var isAbstaining = abstains
         if isPlanted(.acknowledgesWithoutVote) { isAbstaining = false }
         if isAbstaining {
-            heldOfLeader = max(heldOfLeader, lastNew)
+            leaderMatchIndex = max(leaderMatchIndex, lastNew)
             return acknowledgeCommitted(append.commit, to: sender, into: &effects)
         }
         acknowledge(upTo: lastNew, append.previous, to: sender, into: &effects)
@@ -147,7 +147,7 @@ extension Raft {
     ) {
         guard follow(sender, at: now, into: &effects) else { return }
         if abstains {
-            if min(heartbeat.leaderCommit, heldOfLeader) > commit {
+            if min(heartbeat.leaderCommit, leaderMatchIndex) > commit {
                 acknowledgeCommitted(heartbeat.leaderCommit, to: sender, into: &effects)
             }
             // Omit the round: this node may have forgotten that it followed a later leader.

@@ -33,18 +33,18 @@ public struct StateDigest: Hashable, Sendable {
 /// gives the same result in every process and on every machine. Do not use it for untrusted data.
 public struct StateHasher: Sendable {
     /// The mapping that leaves every node ID unchanged.
-    public static let ownNames: UInt64 = 0x0706_0504_0302_0100
+    public static let identityPermutation: UInt64 = 0x0706_0504_0302_0100
 
-    private let names: UInt64
+    private let permutation: UInt64
     private var first: UInt64 = 0x243f_6a88_85a3_08d3
     private var second: UInt64 = 0x1319_8a2e_0370_7344
 
     /// Creates an empty hasher. Byte `n` of `permutation` replaces node ID `n`, for IDs up to 7. States that
     /// differ only in node IDs then have equal digests under suitable permutations.
-    public init(names: UInt64 = StateHasher.ownNames) { self.names = names }
+    public init(permutation: UInt64 = StateHasher.identityPermutation) { self.permutation = permutation }
 
     /// An empty hasher with the same permutation.
-    public var fresh: StateHasher { StateHasher(names: names) }
+    public var fresh: StateHasher { StateHasher(permutation: permutation) }
 
     /// Adds a number.
     public mutating func feed(_ number: UInt64) {
@@ -60,7 +60,7 @@ public struct StateHasher: Sendable {
     /// Adds an optional node ID, mapped through the permutation.
     public mutating func feed(_ node: NodeID?) {
         let number = node?.rawValue ?? 0
-        feed(number < 8 ? names >> (8 * number) & 0xff : number)
+        feed(number < 8 ? permutation >> (8 * number) & 0xff : number)
     }
 
     /// Adds a log position.
@@ -220,9 +220,9 @@ extension Raft {
         durability.feed(&hasher)
         snapshot.feed(&hasher)
         hasher.feed(UInt64(configurations.count))
-        for placed in configurations {
-            hasher.feed(placed.index.rawValue)
-            placed.configuration.feed(&hasher)
+        for indexed in configurations {
+            hasher.feed(indexed.index.rawValue)
+            indexed.configuration.feed(&hasher)
         }
         if role != .leader { clock.feed(until: electionDeadline, &hasher) }
         if now == nil {
@@ -234,12 +234,12 @@ extension Raft {
         }
         hasher.feed(isLeaderDisconnected)
         if abstains {
-            hasher.feed(heldOfLeader.rawValue)
-            for (question, _) in postponed { question.feed(&hasher) }
+            hasher.feed(leaderMatchIndex.rawValue)
+            for (request, _) in postponedVoteRequests { request.feed(&hasher) }
         }
-        if isHampered { hasher.feed(hasGivenWay) }
-        hasher.feed(floor.index.rawValue)
-        hasher.feed(floor.term.rawValue)
+        if isStorageDegraded { hasher.feed(hasDeferredCampaign) }
+        hasher.feed(commitFloor.index.rawValue)
+        hasher.feed(commitFloor.term.rawValue)
         hasher.feed(fetch == nil)
         fetch?.reference.feed(&hasher)
         hasher.feed(fetch?.from)
@@ -262,7 +262,7 @@ private struct DigestClock {
     }
 
     /// Feeds a past time, with its age capped at `limit`.
-    func feed(since instant: Instant?, noMoreThan limit: Instant.Span, _ hasher: inout StateHasher) {
+    func feed(since instant: Instant?, noMoreThan limit: Instant.TimeAmount, _ hasher: inout StateHasher) {
         guard let instant else { return hasher.feed(.max) }
         guard let now else { return hasher.feed(UInt64(bitPattern: instant.nanoseconds)) }
         hasher.feed(UInt64(max(0, min((now - instant).nanoseconds, limit.nanoseconds))))
@@ -330,9 +330,9 @@ extension ReadRounds {
         hasher.feed(number)
         hasher.feed(index.rawValue)
         var rest = self
-        let underway = rest.takeUnderway()
-        hasher.feed(UInt64(underway.count))
-        for request in underway { request.feed(&hasher) }
+        let inFlight = rest.takeInFlight()
+        hasher.feed(UInt64(inFlight.count))
+        for request in inFlight { request.feed(&hasher) }
         hasher.feed(UInt64(rest.count))
         rest.abandon { $0.feed(&hasher) }
     }
@@ -391,8 +391,8 @@ extension Progress {
             since: lastContact ?? since, noMoreThan: options.electionTimeout.upperBound, &hasher)
         let retries = countedRetries
         hasher.feed(UInt64(retries))
-        let patience = options.heartbeatInterval * (2 << retries)
-        clock.feed(since: awaitingSince, noMoreThan: patience, &hasher)
+        let timeout = options.heartbeatInterval * (2 << retries)
+        clock.feed(since: awaitingSince, noMoreThan: timeout, &hasher)
         hasher.feed(UInt64(window.count))
         hasher.feed(UInt64(window.bytes))
         hasher.feed(window.hasUnknownSize)
@@ -411,7 +411,7 @@ extension Progress {
         for retries in 0..<3 {
             var copy = self
             copy.sentProbe(at: .zero)
-            copy.retryIfLate(Instant.Span(nanoseconds: 1), at: Instant(nanoseconds: 1 << retries))
+            copy.retryIfTimedOut(Instant.TimeAmount(nanoseconds: 1), at: Instant(nanoseconds: 1 << retries))
             if copy.awaitingSince == nil { return retries }
         }
         return 3

@@ -6,8 +6,9 @@ extension Raft {
     /// Whether the node may campaign. Learners, non-members, abstaining nodes and nodes that lack committed
     /// entries may not.
     var isPromotable: Bool {
-        (configuration.isVoter(id) || mayBeNeeded) && !abstains && log.last.isAtLeastAsUpToDate(as: floor)
-            && (!isOutOfService || mustPassOnLog)
+        (configuration.isVoter(id) || mayBeNeeded) && !abstains
+            && log.last.isAtLeastAsUpToDate(as: commitFloor)
+            && (!isOutOfService || mustReplicateLog)
     }
 
     /// Whether this node may be needed to commit the configuration that removes its vote. Thesis 4.2.2: "a
@@ -18,12 +19,12 @@ extension Raft {
     }
 
     /// Whether a candidate whose log ends at `last` is up to date enough for this node's vote.
-    private func isEnough(_ last: LogPosition) -> Bool {
-        last.isAtLeastAsUpToDate(as: log.last) && last.isAtLeastAsUpToDate(as: floor)
+    private func isUpToDate(_ last: LogPosition) -> Bool {
+        last.isAtLeastAsUpToDate(as: log.last) && last.isAtLeastAsUpToDate(as: commitFloor)
     }
 
     /// Whether the node had contact with a leader so recently that it should reject other candidates.
-    func hearsLeader(at now: Instant) -> Bool {
+    func hasRecentLeaderContact(at now: Instant) -> Bool {
         if role == .leader { return true }
         if isPlanted(.forgetsLiveLeader) { return false }
         guard leader != nil, let leaderContact else { return false }
@@ -34,7 +35,7 @@ extension Raft {
     /// leader or granting vote to candidate: convert to candidate". "If election timeout elapses: start new
     /// election".
     mutating func electionTimeout(at now: Instant, into effects: inout [Effect]) {
-        if givesWay(at: now) { return }
+        if deferCampaign(at: now) { return }
         var reason = Transition.Reason.electionTimeout
         if role != .follower { reason = .electionUndecided }
         if isLeaderDisconnected, let leader { reason = .leaderDisconnected(leader) }
@@ -49,7 +50,7 @@ extension Raft {
         enter(.preCandidate, term, nil, because: reason, at: now, into: &effects)
         electionDeadline = now + generator.next(in: options.campaignTimeout)
         candidacy = Candidacy(isPreVote: true)
-        askForVotes(isPreVote: true, isTransfer: false, into: &effects)
+        requestVotes(isPreVote: true, isTransfer: false, into: &effects)
         countVote(true, from: id, at: now, into: &effects)
     }
 
@@ -65,10 +66,10 @@ extension Raft {
         vote = id
         electionDeadline = now + generator.next(in: options.campaignTimeout)
         candidacy = Candidacy(isPreVote: false)
-        askForVotes(isPreVote: false, isTransfer: isTransfer, into: &effects)
+        requestVotes(isPreVote: false, isTransfer: isTransfer, into: &effects)
     }
 
-    private mutating func askForVotes(isPreVote: Bool, isTransfer: Bool, into effects: inout [Effect]) {
+    private mutating func requestVotes(isPreVote: Bool, isTransfer: Bool, into effects: inout [Effect]) {
         let request = VoteRequest(last: log.last, isPreVote: isPreVote, isTransfer: isTransfer)
         for node in configuration.members where node != id && configuration.isVoter(node) {
             if isPreVote {
@@ -83,10 +84,10 @@ extension Raft {
     mutating func countVote(_ granted: Bool, from node: NodeID, at now: Instant, into effects: inout [Effect])
     {
         guard candidacy != nil, configuration.isVoter(node) else { return }
-        candidacy?.count(granted, from: node)
+        candidacy?.record(granted, from: node)
         guard let candidacy else { return }
         if !candidacy.isPreVote, node != id {
-            remember(node, Recollection(term: term, hasVoted: granted))
+            recordPeerState(node, LastKnownPeerState(term: term, hasVoted: granted))
         }
         let quorum = configuration.quorum
         if candidacy.isWon(quorum) {
@@ -112,8 +113,10 @@ extension Raft {
     mutating func receivePreVoteRequest(
         _ request: VoteRequest, _ message: Message, at now: Instant, into effects: inout [Effect]
     ) {
-        let granted = message.term > term && !hearsLeader(at: now) && isEnough(request.last)
-        if isOutOfService, !hearsLeader(at: now), !isEnough(request.last) { blockedElection(at: now) }
+        let granted = message.term > term && !hasRecentLeaderContact(at: now) && isUpToDate(request.last)
+        if isOutOfService, !hasRecentLeaderContact(at: now), !isUpToDate(request.last) {
+            recordBlockedElection(at: now)
+        }
         if granted && abstains { return postpone(message, at: now) }
         let body = Message.Body.voteResponse(VoteResponse(granted: granted, isPreVote: true))
         guard granted else { return send(body, to: message.from, into: &effects) }
@@ -137,19 +140,21 @@ extension Raft {
     mutating func receiveVoteRequest(
         _ request: VoteRequest, from candidate: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
-        remember(candidate, Recollection(term: term))
-        var isFree = vote == candidate || (vote == nil && leader == nil)
-        if isPlanted(.votesTwice) { isFree = true }
-        var mayGrant = isFree && isEnough(request.last)
+        recordPeerState(candidate, LastKnownPeerState(term: term))
+        var canVote = vote == candidate || (vote == nil && leader == nil)
+        if isPlanted(.votesTwice) { canVote = true }
+        var mayGrant = canVote && isUpToDate(request.last)
         if abstains && mayGrant {
-            let question = Message(from: candidate, to: id, term: term, body: .voteRequest(request))
-            return postpone(question, at: now)
+            let query = Message(from: candidate, to: id, term: term, body: .voteRequest(request))
+            return postpone(query, at: now)
         }
         if isPlanted(.leaderVotes), role == .leader { mayGrant = true }
         guard mayGrant else {
-            let refusal = VoteResponse(granted: false, isPreVote: false)
-            send(.voteResponse(refusal), to: candidate, into: &effects)
-            if request.isTransfer && isFree { replaceHeir(candidate, at: now, into: &effects) }
+            let rejection = VoteResponse(granted: false, isPreVote: false)
+            send(.voteResponse(rejection), to: candidate, into: &effects)
+            if request.isTransfer && canVote {
+                campaignInsteadOfTransferee(candidate, at: now, into: &effects)
+            }
             return
         }
         if role == .preCandidate {
@@ -157,7 +162,7 @@ extension Raft {
         }
         if vote == nil {
             vote = candidate
-            durability.noteHardState()
+            durability.markHardStateDirty()
         }
         electionDeadline = now + generator.next(in: options.electionTimeout)
         // Thesis, figure 3.1: currentTerm and votedFor are "updated on stable storage before responding to
@@ -175,9 +180,13 @@ extension Raft {
 
     /// A leader on a saturated link chose `transferee`, but its log is behind ours, so it may lose. Campaigns
     /// now, so that the old leader is not re-elected.
-    private mutating func replaceHeir(_ heir: NodeID, at now: Instant, into effects: inout [Effect]) {
-        guard role == .follower, isPromotable, !isHampered, now >= staysUntil else { return }
-        startPreVote(because: .heirLacks(heir), at: now, into: &effects)
+    private mutating func campaignInsteadOfTransferee(
+        _ transferee: NodeID, at now: Instant, into effects: inout [Effect]
+    ) {
+        guard role == .follower, isPromotable, !isStorageDegraded, now >= saturationCooldownEnd else {
+            return
+        }
+        startPreVote(because: .transfereeBehind(transferee), at: now, into: &effects)
     }
 
     private mutating func becomeLeader(at now: Instant, into effects: inout [Effect]) {
@@ -225,7 +234,7 @@ extension Raft {
 
     /// Records that a message to `node` was lost.
     mutating func peerUnreachable(_ node: NodeID) {
-        guard let place = leadership?.place(of: node) else { return }
-        leadership?.peers[place].unreachable()
+        guard let peerIndex = leadership?.peerIndex(of: node) else { return }
+        leadership?.peers[peerIndex].unreachable()
     }
 }

@@ -6,18 +6,18 @@ public import Primitives
 
 extension Raft {
     /// Sets ``outOfServicePeers``.
-    public mutating func avoid(_ peers: [NodeID]) { outOfServicePeers = peers }
+    public mutating func setOutOfServicePeers(_ peers: [NodeID]) { outOfServicePeers = peers }
 
     /// Records that this node has rejected a candidate for its shorter log. If that goes on for twice the
     /// longest election timeout, no node in service can win.
-    mutating func blockedElection(at now: Instant) {
+    mutating func recordBlockedElection(at now: Instant) {
         let since = blocksElectionsSince ?? now
         blocksElectionsSince = since
-        if now - since >= options.electionTimeout.upperBound * 2 { mustPassOnLog = true }
+        if now - since >= options.electionTimeout.upperBound * 2 { mustReplicateLog = true }
     }
 
     /// Transfers leadership from an out-of-service leader once a successor has the whole log.
-    mutating func handOverPassedLog(at now: Instant, into effects: inout [Effect]) {
+    mutating func transferOnceReplicated(at now: Instant, into effects: inout [Effect]) {
         guard bestSuccessor(among: { [last = log.lastIndex] in $0.match == last }) != nil else { return }
         leaveService(at: now, into: &effects)
     }
@@ -25,7 +25,7 @@ extension Raft {
     /// Gives up leadership or a candidacy.
     mutating func leaveService(at now: Instant, into effects: inout [Effect]) {
         isOutOfService = true
-        (blocksElectionsSince, mustPassOnLog) = (nil, false)
+        (blocksElectionsSince, mustReplicateLog) = (nil, false)
         switch role {
         case .follower: break
         case .preCandidate: enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)

@@ -8,7 +8,8 @@ extension Raft {
         if role == .leader { return addRead(ReadRounds.Request(from: nil, token: token), into: &effects) }
         // A read index request implies that the sender has seen no later leader, which an abstaining node
         // can't guarantee.
-        guard role == .follower, leader != nil, !abstains, forwardedReads.count < options.maxOpenReads else {
+        guard role == .follower, leader != nil, !abstains, forwardedReads.count < options.maxPendingReads
+        else {
             return effects.append(.readFailed(token: token))
         }
         forwardedReads.add(token)
@@ -22,17 +23,17 @@ extension Raft {
         // The request shows that its sender was still in this term after its reads began. If the sender and
         // the leader form a quorum, no other leader had been elected by then, and no write was acknowledged
         // that this leader has not committed. So no heartbeat round is needed.
-        var areQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
-        if isPlanted(.answersQuestionAlone) { areQuorum = true }
-        if isReady, areQuorum {
+        var formQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
+        if isPlanted(.answersQuestionAlone) { formQuorum = true }
+        if isReady, formQuorum {
             return send(.readIndexResponse(token: token, index: commit), to: node, into: &effects)
         }
         addRead(ReadRounds.Request(from: node, token: token), into: &effects)
     }
 
     private mutating func addRead(_ request: ReadRounds.Request, into effects: inout [Effect]) {
-        guard let count = leadership?.reads.count, count < options.maxOpenReads else {
-            return answer(request, nil, into: &effects)
+        guard let count = leadership?.reads.count, count < options.maxPendingReads else {
+            return respond(request, nil, into: &effects)
         }
         leadership?.reads.add(request)
     }
@@ -62,23 +63,23 @@ extension Raft {
     /// Completes the reads of the current round if a quorum has acknowledged it.
     mutating func finishReads(into effects: inout [Effect]) {
         guard isRoundConfirmed, let index = leadership?.reads.index else { return }
-        for request in leadership?.reads.takeUnderway() ?? [] { answer(request, index, into: &effects) }
+        for request in leadership?.reads.takeInFlight() ?? [] { respond(request, index, into: &effects) }
     }
 
     private var isRoundConfirmed: Bool {
-        guard let leadership, leadership.reads.isUnderway else { return false }
+        guard let leadership, leadership.reads.isInFlight else { return false }
         var round = leadership.reads.number
         if isPlanted(.oldRoundCounts) { round -= 1 }
         if isPlanted(.readsWithoutRound) { return true }
         if isPlanted(.oneAnswerConfirmsRound) { return leadership.peers.contains { $0.round >= round } }
         return configuration.quorum.isReached { node in
             if node == id { return true }
-            guard let place = leadership.place(of: node) else { return false }
-            return leadership.peers[place].round >= round
+            guard let peerIndex = leadership.peerIndex(of: node) else { return false }
+            return leadership.peers[peerIndex].round >= round
         }
     }
 
-    private mutating func answer(
+    private mutating func respond(
         _ request: ReadRounds.Request, _ index: LogIndex?, into effects: inout [Effect]
     ) {
         if let node = request.from {

@@ -6,26 +6,26 @@ extension Raft {
     /// Sends each peer as many entries as its flow control allows.
     mutating func replicateToAll(at now: Instant, into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
-        for place in 0..<count { replicate(to: place, at: now, into: &effects) }
+        for peerIndex in 0..<count { replicate(to: peerIndex, at: now, into: &effects) }
     }
 
     /// Thesis, figure 3.1: "If last log index ≥ nextIndex for a follower: send AppendEntries RPC with log
     /// entries starting at nextIndex"; pipelined as in 10.2.1.
-    private mutating func replicate(to place: Int, at now: Instant, into effects: inout [Effect]) {
+    private mutating func replicate(to peerIndex: Int, at now: Instant, into effects: inout [Effect]) {
         while true {
-            switch nextStep(for: place) {
+            switch nextStep(for: peerIndex) {
             case .wait: return
-            case .snapshot: return sendSnapshot(to: place, at: now, into: &effects)
+            case .snapshot: return sendSnapshot(to: peerIndex, at: now, into: &effects)
             case .probe(let replicate):
                 effects.append(.replicate(replicate))
-                leadership?.peers[place].commitSent = min(commit, replicate.range.upperBound.previous)
-                leadership?.peers[place].sentProbe(at: now)
+                leadership?.peers[peerIndex].commitSent = min(commit, replicate.range.upperBound.previous)
+                leadership?.peers[peerIndex].sentProbe(at: now)
                 return
             case .stream(let replicate, let bytes, let sizeIsKnown):
                 effects.append(.replicate(replicate))
                 let end = replicate.range.upperBound
-                leadership?.peers[place].commitSent = min(commit, end.previous)
-                leadership?.peers[place].sent(upTo: end, bytes: bytes, sizeIsKnown: sizeIsKnown, at: now)
+                leadership?.peers[peerIndex].commitSent = min(commit, end.previous)
+                leadership?.peers[peerIndex].sent(upTo: end, bytes: bytes, sizeIsKnown: sizeIsKnown, at: now)
             }
         }
     }
@@ -39,19 +39,19 @@ extension Raft {
 
     /// Decides what to send the peer at `peerIndex`. Separate from the code that records it, so that no copy
     /// of the peer is alive during the mutation.
-    private func nextStep(for place: Int) -> ReplicationStep {
-        guard let peer = leadership?.peers[place], mayReplicate(to: peer) else { return .wait }
+    private func nextStep(for peerIndex: Int) -> ReplicationStep {
+        guard let peer = leadership?.peers[peerIndex], mayReplicate(to: peer) else { return .wait }
         guard let previousTerm = log.term(at: peer.next.previous) else { return .snapshot }
         var end = min(log.lastIndex.next, peer.next + UInt64(options.maxEntriesPerAppend))
-        let cut = sizes.end(from: peer.next, notBeyond: end, limit: options.maxBytesPerAppend)
-        if let cut { end = cut }
+        let sizedEnd = sizes.end(from: peer.next, notBeyond: end, limit: options.maxBytesPerAppend)
+        if let sizedEnd { end = sizedEnd }
         let replicate = Replicate(
             to: peer.id, term: term, previous: LogPosition(index: peer.next.previous, term: previousTerm),
             range: peer.next..<end, commit: commit, maxBytes: options.maxBytesPerAppend)
         if peer.state == .probe { return .probe(replicate) }
-        let bytes = cut == nil ? options.maxBytesPerAppend : sizes.bytes(in: replicate.range)
-        let hasRoom = peer.window.isEmpty || peer.window.bytes + bytes <= options.maxBytesInFlight
-        return hasRoom ? .stream(replicate, bytes: bytes, sizeIsKnown: cut != nil) : .wait
+        let bytes = sizedEnd == nil ? options.maxBytesPerAppend : sizes.bytes(in: replicate.range)
+        let fitsWindow = peer.window.isEmpty || peer.window.bytes + bytes <= options.maxBytesInFlight
+        return fitsWindow ? .stream(replicate, bytes: bytes, sizeIsKnown: sizedEnd != nil) : .wait
     }
 
     private func mayReplicate(to peer: Progress) -> Bool {
@@ -68,23 +68,23 @@ extension Raft {
     mutating func receiveAppendResponse(
         _ response: AppendResponse, from node: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
-        guard let place = leadership?.place(of: node) else { return }
-        leadership?.peers[place].heard(at: now)
+        guard let peerIndex = leadership?.peerIndex(of: node) else { return }
+        leadership?.peers[peerIndex].recordContact(at: now)
         switch response.outcome {
         case .matched(let index):
             guard index <= log.lastIndex else { return }
             // Thesis, figure 3.1: "If successful: update nextIndex and matchIndex for follower".
             let isInLog = log.term(at: index) != nil
-            let isNews = leadership?.peers[place].matched(index, isInLog: isInLog, at: now) ?? false
-            if isNews && index > commit { leadership?.mayCommit = true }
-            if isNews { continueTransfer(with: node, into: &effects) }
+            let advanced = leadership?.peers[peerIndex].matched(index, isInLog: isInLog, at: now) ?? false
+            if advanced && index > commit { leadership?.mayCommit = true }
+            if advanced { continueTransfer(with: node, into: &effects) }
         case .rejected(let hint, let last):
             // "If AppendEntries fails because of log inconsistency: decrement nextIndex and retry". Skip all
             // entries that can't match: the follower's hint is the last position that can (paper, section
             // 5.3).
             let retry = log.lastPosition(notAfter: hint).index.next
-            if last == AppendResponse.forgotten { leadership?.peers[place].forgot(retry: retry) }
-            leadership?.peers[place].rejected(previous: response.previous.index, retry: retry)
+            if last == AppendResponse.stateLost { leadership?.peers[peerIndex].lostState(retry: retry) }
+            leadership?.peers[peerIndex].rejected(previous: response.previous.index, retry: retry)
         }
     }
 
@@ -93,12 +93,13 @@ extension Raft {
     mutating func receiveHeartbeatResponse(
         round: UInt64, from node: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
-        guard let place = leadership?.place(of: node), let begun = leadership?.reads.number else { return }
-        leadership?.peers[place].heard(at: now)
-        let patience = options.heartbeatInterval * 2
-        leadership?.peers[place].retryIfLate(patience, at: now)
+        guard let peerIndex = leadership?.peerIndex(of: node), let latestRound = leadership?.reads.number
+        else { return }
+        leadership?.peers[peerIndex].recordContact(at: now)
+        let timeout = options.heartbeatInterval * 2
+        leadership?.peers[peerIndex].retryIfTimedOut(timeout, at: now)
         // A peer can't acknowledge a round that has not begun.
-        leadership?.peers[place].acknowledged(round: min(round, begun))
+        leadership?.peers[peerIndex].acknowledged(round: min(round, latestRound))
         finishReads(into: &effects)
     }
 
@@ -108,18 +109,18 @@ extension Raft {
     mutating func advanceLeaderCommit(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.mayCommit else { return }
         self.leadership?.mayCommit = false
-        let held = configuration.quorum.greatest { node in
+        let quorumIndex = configuration.quorum.greatest { node in
             if isPlanted(.leaderCountsUnsynced), node == id { return log.lastIndex }
             if node == id { return durability.index }
-            guard let place = leadership.place(of: node) else { return LogIndex.zero }
+            guard let peerIndex = leadership.peerIndex(of: node) else { return LogIndex.zero }
             if isPlanted(.commitsWithoutQuorum) { return log.lastIndex }
-            return leadership.peers[place].match
+            return leadership.peers[peerIndex].match
         }
-        guard let held, held > commit else { return }
-        var isOfCurrentTerm = log.term(at: held) == term
+        guard let quorumIndex, quorumIndex > commit else { return }
+        var isOfCurrentTerm = log.term(at: quorumIndex) == term
         if isPlanted(.commitsOldTerm) { isOfCurrentTerm = true }
         guard isOfCurrentTerm else { return }
-        commit = held
+        commit = quorumIndex
         // Thesis 4.2.2: "a leader that is removed from the configuration steps down once the Cnew entry is
         // committed".
         if configurationIndex <= commit && !configuration.isVoter(id) {
@@ -128,21 +129,21 @@ extension Raft {
     }
 
     /// Sends the new commit index to each peer that has the entries but has not been sent that index.
-    mutating func sendCommitNews(into effects: inout [Effect]) {
+    mutating func sendCommitUpdates(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
-        for place in 0..<count {
-            guard let peer = leadership?.peers[place], peer.commitSent < min(peer.match, commit) else {
+        for peerIndex in 0..<count {
+            guard let peer = leadership?.peers[peerIndex], peer.commitSent < min(peer.match, commit) else {
                 continue
             }
-            sendHeartbeat(to: place, into: &effects)
+            sendHeartbeat(to: peerIndex, into: &effects)
         }
     }
 
-    private mutating func sendHeartbeat(to place: Int, into effects: inout [Effect]) {
-        guard let peer = leadership?.peers[place], let round = leadership?.reads.number else { return }
+    private mutating func sendHeartbeat(to peerIndex: Int, into effects: inout [Effect]) {
+        guard let peer = leadership?.peers[peerIndex], let round = leadership?.reads.number else { return }
         var known = min(peer.match, commit)
         if isPlanted(.heartbeatTellsAll) { known = commit }
-        leadership?.peers[place].commitSent = max(peer.commitSent, known)
+        leadership?.peers[peerIndex].commitSent = max(peer.commitSent, known)
         let heartbeat = Heartbeat(commit: known, round: round, leaderCommit: commit)
         send(.heartbeat(heartbeat), to: peer.id, into: &effects)
     }
@@ -150,17 +151,17 @@ extension Raft {
     /// Sends every peer a heartbeat with the latest read round.
     mutating func sendHeartbeats(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
-        for place in 0..<count { sendHeartbeat(to: place, into: &effects) }
+        for peerIndex in 0..<count { sendHeartbeat(to: peerIndex, into: &effects) }
     }
 
     /// Handles the leader's deadline.
     mutating func leaderTimeout(at now: Instant, into effects: inout [Effect]) {
         expireTransfer(at: now, into: &effects)
-        yieldOffice(at: now, into: &effects)
+        transferIfDegraded(at: now, into: &effects)
         guard let due = leadership?.nextHeartbeat, now >= due else { return }
         // Thesis 6.2: "a leader in Raft steps down if an election timeout elapses without a successful round
         // of heartbeats to a majority of its cluster".
-        var hasQuorum = hearsQuorum(at: now)
+        var hasQuorum = hasQuorumContact(at: now)
         if isPlanted(.leadsWithoutQuorum) { hasQuorum = true }
         guard hasQuorum else {
             return enter(.follower, term, nil, because: .quorumLost, at: now, into: &effects)
@@ -171,12 +172,12 @@ extension Raft {
         resumeTransfer(into: &effects)
     }
 
-    private func hearsQuorum(at now: Instant) -> Bool {
+    private func hasQuorumContact(at now: Instant) -> Bool {
         guard let leadership else { return false }
         return configuration.quorum.isReached { node in
             if node == id { return true }
-            guard let place = leadership.place(of: node) else { return false }
-            let contact = leadership.peers[place].lastContact ?? leadership.since
+            guard let peerIndex = leadership.peerIndex(of: node) else { return false }
+            let contact = leadership.peers[peerIndex].lastContact ?? leadership.since
             return now - contact < options.electionTimeout.upperBound
         }
     }

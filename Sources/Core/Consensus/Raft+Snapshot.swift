@@ -18,9 +18,9 @@ extension Raft {
 
     /// Paper, section 7: "the leader must occasionally send snapshots to followers that lag behind. This
     /// happens when the leader has already discarded the next log entry that it needs to send to a follower."
-    mutating func sendSnapshot(to place: Int, at now: Instant, into effects: inout [Effect]) {
-        guard let node = leadership?.peers[place].id else { return }
-        leadership?.peers[place].sentSnapshot(at: snapshot.position.index, now: now)
+    mutating func sendSnapshot(to peerIndex: Int, at now: Instant, into effects: inout [Effect]) {
+        guard let node = leadership?.peers[peerIndex].id else { return }
+        leadership?.peers[peerIndex].sentSnapshot(at: snapshot.position.index, now: now)
         send(.installSnapshot(snapshot), to: node, into: &effects)
     }
 
@@ -61,7 +61,7 @@ extension Raft {
                 sizes = LogSizes(after: position.index)
                 durability.reset(to: position)
                 configurations = [
-                    PlacedConfiguration(index: position.index, configuration: reference.configuration)
+                    IndexedConfiguration(index: position.index, configuration: reference.configuration)
                 ]
             }
             commit = position.index

@@ -5,7 +5,7 @@ import Primitives
 extension Raft {
     /// Starts a leadership transfer to `target`, or to the most up-to-date voter.
     mutating func transferLeadership(
-        to target: NodeID?, isHurried: Bool = false, at now: Instant, into effects: inout [Effect]
+        to target: NodeID?, isUrgent: Bool = false, at now: Instant, into effects: inout [Effect]
     ) {
         guard let leadership else { return effects.append(.transferEnded(target: target, .notLeader)) }
         if target == id { return effects.append(.transferEnded(target: target, .alreadyLeader)) }
@@ -21,21 +21,21 @@ extension Raft {
         // the transfer and resumes accepting client requests."
         let deadline = now + options.electionTimeout.upperBound
         self.leadership?.transfer = Leadership.Transfer(
-            target: target, deadline: deadline, isHurried: isHurried)
+            target: target, deadline: deadline, isUrgent: isUrgent)
         resumeTransfer(into: &effects)
     }
 
     /// Returns the voter with the highest match index. Ties go to the most recent contact, then to the lowest
     /// ID.
-    func bestSuccessor(among isFit: (Progress) -> Bool = { _ in true }) -> NodeID? {
+    func bestSuccessor(among isEligible: (Progress) -> Bool = { _ in true }) -> NodeID? {
         var best: Progress?
-        for peer in leadership?.peers ?? [] where configuration.voters.contains(peer.id) && isFit(peer) {
+        for peer in leadership?.peers ?? [] where configuration.voters.contains(peer.id) && isEligible(peer) {
             if outOfServicePeers.contains(peer.id) { continue }
-            guard let leading = best else {
+            guard let current = best else {
                 best = peer
                 continue
             }
-            if (peer.match, peer.lastContact ?? .zero) > (leading.match, leading.lastContact ?? .zero) {
+            if (peer.match, peer.lastContact ?? .zero) > (current.match, current.lastContact ?? .zero) {
                 best = peer
             }
         }
@@ -51,8 +51,8 @@ extension Raft {
     /// TimeoutNow request to the target server." Repeated with each heartbeat, because it may be lost.
     mutating func resumeTransfer(into effects: inout [Effect]) {
         guard let leadership, let transfer = leadership.transfer,
-            let place = leadership.place(of: transfer.target),
-            leadership.peers[place].match >= (transfer.isHurried ? commit : log.lastIndex)
+            let peerIndex = leadership.peerIndex(of: transfer.target),
+            leadership.peers[peerIndex].match >= (transfer.isUrgent ? commit : log.lastIndex)
         else { return }
         send(.timeoutNow, to: transfer.target, into: &effects)
     }
@@ -61,14 +61,14 @@ extension Raft {
     mutating func expireTransfer(at now: Instant, into effects: inout [Effect]) {
         guard let transfer = leadership?.transfer, now >= transfer.deadline else { return }
         leadership?.transfer = nil
-        if isHampered || transfer.isHurried { leadership?.passedOver.append(transfer.target) }
+        if isStorageDegraded || transfer.isUrgent { leadership?.failedTransferees.append(transfer.target) }
         effects.append(.transferEnded(target: transfer.target, .timedOut))
     }
 
     /// Handles a transfer to this node: "the target server starts a new election", without a pre-vote,
     /// because it replaces a live leader. A node that should not lead lets the transfer time out.
     mutating func receiveTimeoutNow(from node: NodeID, at now: Instant, into effects: inout [Effect]) {
-        guard role == .follower, node == leader, isPromotable, !isHampered else { return }
+        guard role == .follower, node == leader, isPromotable, !isStorageDegraded else { return }
         startElection(because: .transfer(from: node), isTransfer: true, at: now, into: &effects)
     }
 }

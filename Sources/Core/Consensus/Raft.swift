@@ -8,8 +8,8 @@ public import Primitives
 /// `Consensus.docc/Consensus.md` lists the differences from the thesis.
 public struct Raft: Sendable {
     let options: Options
-    var generator: SeededGenerator
-    private let inPlace = KeptInPlace()
+    var generator: SeededRandom
+    private let addressOnly = AddressOnlyMarker()
 
     /// The node's current role.
     public internal(set) var role = Role.follower
@@ -33,7 +33,7 @@ public struct Raft: Sendable {
     public internal(set) var snapshot: SnapshotReference
     /// The configurations in the log, in ascending order; the first is never reverted, because it is
     /// committed.
-    var configurations: [PlacedConfiguration]
+    var configurations: [IndexedConfiguration]
 
     /// When to start or retry a pre-vote. Unused by a leader.
     var electionDeadline: Instant
@@ -42,30 +42,30 @@ public struct Raft: Sendable {
     /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
     /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.
-    public internal(set) var isHampered = false
+    public internal(set) var isStorageDegraded = false
     /// Whether the node avoids leading, see ``Event/outOfService``.
     public internal(set) var isOutOfService = false
     /// When this node, out of service and without a leader, began to reject candidates with shorter logs.
     var blocksElectionsSince: Instant?
     /// Whether it campaigns although it is out of service, because no other node can win.
-    var mustPassOnLog = false
+    var mustReplicateLog = false
     /// The peers that are known to be out of service, and so would not accept leadership.
     public internal(set) var outOfServicePeers: [NodeID] = []
     /// The end of the cooldown after a transfer caused by a saturated link. Until then the node neither
     /// repeats such a transfer nor campaigns early to regain leadership.
-    var staysUntil = Instant.zero
+    var saturationCooldownEnd = Instant.zero
     /// The leader that transferred leadership to this node in its last election, if any.
     var predecessor: NodeID?
     /// Whether the node has delayed a campaign since it last knew a leader.
-    var hasGivenWay = false
+    var hasDeferredCampaign = false
     /// The last index known to match the current leader's log. Maintained only while the node abstains.
-    var heldOfLeader = LogIndex.zero
+    var leaderMatchIndex = LogIndex.zero
     /// A position that another node knows to be committed. A node whose log is behind it must not lead.
-    var floor = LogPosition.origin
+    var commitFloor = LogPosition.origin
     /// The latest deferred vote request of each candidate, with its arrival time.
-    var postponed: [(question: Message, since: Instant)] = []
+    var postponedVoteRequests: [(question: Message, since: Instant)] = []
     /// The recorded peer states; see ``lastKnownState(of:)``.
-    var remembered: [(node: NodeID, recollection: Recollection)] = []
+    var peerStates: [(node: NodeID, recollection: LastKnownPeerState)] = []
     /// Whether the election deadline was set because the leader's connections have closed.
     var isLeaderDisconnected = false
     /// The checkpoint that is being fetched, and its source.
@@ -82,7 +82,7 @@ public struct Raft: Sendable {
     ///
     /// Traps if `restored` is inconsistent; see ``Restored``.
     public init(options: Options, restored: Restored, seed: UInt64, now: Instant) {
-        options.check()
+        options.validate()
         let base = restored.snapshot.position
         let log = restored.log
         precondition(
@@ -93,7 +93,7 @@ public struct Raft: Sendable {
             "the log ends at \(log.last), before the commit index \(restored.hardState.commit)")
         self.options = options
         self.log = log
-        generator = SeededGenerator(seed: seed)
+        generator = SeededRandom(seed: seed)
         snapshot = restored.snapshot
         abstains = restored.abstains
         durability = Durability(hardState: restored.hardState, lastIndex: log.lastIndex)
@@ -105,11 +105,11 @@ public struct Raft: Sendable {
         announcedCommit = base.index
         sizes = LogSizes(after: log.lastIndex)
         configurations =
-            [PlacedConfiguration(index: base.index, configuration: restored.snapshot.configuration)]
+            [IndexedConfiguration(index: base.index, configuration: restored.snapshot.configuration)]
             + restored.configurations.filter { $0.index > base.index && $0.index <= log.lastIndex }
         forwardedReads = ForwardedReads(numbersAfter: generator.next())
         electionDeadline = now
-        if term != restored.hardState.term { durability.noteHardState() }
+        if term != restored.hardState.term { durability.markHardStateDirty() }
         if configuration.voters != [id] {
             // After a full cluster restart there is no leader, and an early pre-vote does not disrupt an
             // existing one.
@@ -134,32 +134,33 @@ public struct Raft: Sendable {
         case .compacted(let reference, let firstIndex): compacted(reference, firstIndex: firstIndex)
         case .snapshotInstalled(let reference): snapshotInstalled(reference, into: &effects)
         case .snapshotFailed(let reference): snapshotFailed(reference)
-        case .entitled: entitled(at: now, into: &effects)
-        case .forgetful(let peer): forgetful(as: peer, at: now, into: &effects)
+        case .becameEligible: becomeEligible(at: now, into: &effects)
+        case .stateLost(let peer): handleStateLost(reportedBy: peer, at: now, into: &effects)
         case .committedElsewhere(let position):
-            if position.isAtLeastAsUpToDate(as: floor) { floor = position }
-        case .hampered(let isHampered): hampered(isHampered, at: now, into: &effects)
-        case .overtaken: overtaken(at: now, into: &effects)
+            if position.isAtLeastAsUpToDate(as: commitFloor) { commitFloor = position }
+        case .storageDegraded(let isStorageDegraded):
+            setStorageDegraded(isStorageDegraded, at: now, into: &effects)
+        case .linkSaturated: handleLinkSaturated(at: now, into: &effects)
         case .outOfService: leaveService(at: now, into: &effects)
         }
         assertInvariants()
     }
 
     /// Makes the next flush write the commit index, even if nothing else has changed.
-    public mutating func persistCommit() { durability.noteHardState() }
+    public mutating func persistCommit() { durability.markHardStateDirty() }
 
     /// Ends a loop iteration. Emits one persist for everything appended, pending replication, a read round
     /// and commit index updates.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
-        if isOutOfService, role == .leader { handOverPassedLog(at: now, into: &effects) }
+        if isOutOfService, role == .leader { transferOnceReplicated(at: now, into: &effects) }
         let state = HardState(term: term, vote: vote, commit: commit)
         if let persist = durability.takePersist(state, lastIndex: log.lastIndex) {
             effects.append(.persist(persist))
         }
         replicateToAll(at: now, into: &effects)
         beginReads(at: now, into: &effects)
-        sendCommitNews(into: &effects)
+        sendCommitUpdates(into: &effects)
         if commit > announcedCommit {
             announcedCommit = commit
             effects.append(.committed(commit))
@@ -248,8 +249,8 @@ extension Raft {
         case .voteRequest(let request):
             // Thesis 4.2.3: "if a server receives a RequestVote request within the minimum election timeout
             // of hearing from a current leader, it does not update its term or grant its vote."
-            if !request.isTransfer && hearsLeader(at: now) { return false }
-            if isPlanted(.refusesTransferredVote), hearsLeader(at: now) { return false }
+            if !request.isTransfer && hasRecentLeaderContact(at: now) { return false }
+            if isPlanted(.refusesTransferredVote), hasRecentLeaderContact(at: now) { return false }
             enter(
                 .follower, message.term, nil, because: .laterTerm(from: message.from), at: now, into: &effects
             )
@@ -286,9 +287,9 @@ extension Raft {
         _ body: Message.Body, to node: NodeID, term other: Term? = nil, into effects: inout [Effect]
     ) {
         let message = Message(from: id, to: node, term: other ?? term, body: body)
-        var mayLeave = durability.term == term
-        if isPlanted(.tellsTermTooEarly) { mayLeave = true }
-        if mayLeave { effects.append(.send(message)) } else { durability.append(message) }
+        var canSendNow = durability.term == term
+        if isPlanted(.tellsTermTooEarly) { canSendNow = true }
+        if canSendNow { effects.append(.send(message)) } else { durability.append(message) }
     }
 
     /// Sends a message once all pending writes are durable.
@@ -309,29 +310,29 @@ extension Raft {
     ) {
         precondition(newTerm >= term, "term \(newTerm) after \(term)")
         let oldRole = role
-        let isNews = newRole != role || newTerm != term || newLeader != leader
-        if isNews { rememberPresent() }
+        let changed = newRole != role || newTerm != term || newLeader != leader
+        if changed { recordCurrentPeerStates() }
         if oldRole == .leader && newRole != .leader {
             abandonLeadership(newTerm: newTerm, at: now, into: &effects)
         }
-        if isNews {
+        if changed {
             for token in forwardedReads.removeAll() { effects.append(.readFailed(token: token)) }
             leaderContact = nil
             isLeaderDisconnected = false
-            heldOfLeader = .zero
+            leaderMatchIndex = .zero
         }
         if newTerm > term {
             term = newTerm
             vote = nil
             durability.discardMessages()
-            durability.noteHardState()
+            durability.markHardStateDirty()
         }
         role = newRole
         leader = newLeader
-        if newLeader != nil { hasGivenWay = false }
+        if newLeader != nil { hasDeferredCampaign = false }
         candidacy = nil
         // Don't report a transition for each retry of a candidate.
-        if isNews {
+        if changed {
             assert(reason.cause.leads(from: oldRole, to: newRole), "\(oldRole) to \(newRole): \(reason)")
             let transition = Transition(
                 at: now, from: oldRole, to: newRole, term: term, reason: reason, leader: newLeader)
@@ -346,7 +347,7 @@ extension Raft {
             if request.from == nil { effects.append(.readFailed(token: request.token)) }
         }
         if let transfer = leadership.transfer {
-            if transfer.isHurried, newTerm > term { staysUntil = now + options.overtakenPause }
+            if transfer.isUrgent, newTerm > term { saturationCooldownEnd = now + options.saturationCooldown }
             let outcome = newTerm > term ? TransferOutcome.newTerm(newTerm) : .steppedDown
             effects.append(.transferEnded(target: transfer.target, outcome))
         }
@@ -362,10 +363,10 @@ extension Raft {
             enter(.follower, term, node, because: .leaderFound(node), at: now, into: &effects)
         }
         leaderContact = now
-        if isOutOfService { (blocksElectionsSince, mustPassOnLog) = (nil, false) }
+        if isOutOfService { (blocksElectionsSince, mustReplicateLog) = (nil, false) }
         isLeaderDisconnected = false
         electionDeadline = now + generator.next(in: options.electionTimeout)
-        if abstains { settleVote(on: node) }
+        if abstains { recordVote(for: node) }
         return true
     }
 }

@@ -14,11 +14,11 @@ struct ReadRounds: Sendable {
     /// The commit index when the round began.
     private(set) var index = LogIndex.zero
     private var waiting: [Request] = []
-    private var underway: [Request] = []
+    private var inFlight: [Request] = []
 
-    var count: Int { waiting.count + underway.count }
-    var isUnderway: Bool { !underway.isEmpty }
-    var canBegin: Bool { underway.isEmpty && !waiting.isEmpty }
+    var count: Int { waiting.count + inFlight.count }
+    var isInFlight: Bool { !inFlight.isEmpty }
+    var canBegin: Bool { inFlight.isEmpty && !waiting.isEmpty }
 
     /// Queues a read for the next round.
     mutating func add(_ request: Request) { waiting.append(request) }
@@ -27,19 +27,19 @@ struct ReadRounds: Sendable {
     mutating func begin(at commit: LogIndex) {
         number += 1
         index = commit
-        swap(&waiting, &underway)
+        swap(&waiting, &inFlight)
     }
 
     /// Ends the round and returns its reads.
-    mutating func takeUnderway() -> [Request] {
-        defer { underway = [] }
-        return underway
+    mutating func takeInFlight() -> [Request] {
+        defer { inFlight = [] }
+        return inFlight
     }
 
     /// Calls `fail` for each pending read.
-    func abandon(_ answer: (Request) -> Void) {
-        for request in underway { answer(request) }
-        for request in waiting { answer(request) }
+    func abandon(_ fail: (Request) -> Void) {
+        for request in inFlight { fail(request) }
+        for request in waiting { fail(request) }
     }
 }
 
@@ -79,8 +79,8 @@ struct ForwardedReads: Sendable {
 
     /// Removes the group with this number and returns its tokens.
     mutating func remove(_ number: UInt64) -> [UInt64]? {
-        guard let place = groups.firstIndex(where: { $0.number == number }) else { return nil }
-        let tokens = groups.remove(at: place).tokens
+        guard let index = groups.firstIndex(where: { $0.number == number }) else { return nil }
+        let tokens = groups.remove(at: index).tokens
         count -= tokens.count
         return tokens
     }

@@ -13,8 +13,8 @@ package struct Finding: Sendable, Equatable {
         case notice
 
         /// Orders the more severe value first.
-        package static func < (a: Severity, b: Severity) -> Bool { a.place < b.place }
-        private var place: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+        package static func < (a: Severity, b: Severity) -> Bool { a.rank < b.rank }
+        private var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
     }
 
     /// The kinds of findings. The raw values are part of the API. Findings of equal severity are reported in
@@ -82,7 +82,7 @@ package struct Finding: Sendable, Equatable {
 
     init(
         _ code: Code, _ severity: Severity, _ detail: String, on nodes: [String] = [],
-        since: WallTime? = nil, _ evidence: [Fact] = [], effect: String, next: String
+        since: WallTime? = nil, _ evidence: [Evidence] = [], effect: String, next: String
     ) {
         self.code = code.rawValue
         (self.severity, self.detail, self.nodes, self.effect, self.next) = (
@@ -98,7 +98,7 @@ package struct Finding: Sendable, Equatable {
     /// Sorts findings by severity and removes duplicates, since two nodes may report the same problem.
     package static func ranked(_ all: [Finding]) -> [Finding] {
         var ranked: [Finding] = []
-        for finding in all where !ranked.contains(where: { $0.isSame(as: finding) }) {
+        for finding in all where !ranked.contains(where: { $0.isDuplicate(as: finding) }) {
             ranked.append(finding)
         }
         return ranked.sorted {
@@ -109,7 +109,7 @@ package struct Finding: Sendable, Equatable {
     }
 
     /// Both ends of a link report the same problem, and all nodes report the same leader changes.
-    private func isSame(as other: Finding) -> Bool {
+    private func isDuplicate(as other: Finding) -> Bool {
         guard code == other.code else { return false }
         if code == Code.leaderChanges.rawValue { return true }
         return nodes.sorted() == other.nodes.sorted() && (nodes.count > 1 || detail == other.detail)
@@ -117,14 +117,14 @@ package struct Finding: Sendable, Equatable {
 }
 
 /// A named measurement that supports a finding.
-struct Fact {
+struct Evidence {
     let member: JSONValue.Member
 
     init(_ name: String, _ value: JSONValue) { member = JSONValue.Member(name, value) }
     init(_ name: String, _ number: Int) { self.init(name, .integer(Int64(number))) }
     init(_ name: String, _ text: String?) { self.init(name, text.map { .string($0) } ?? .null) }
     init(_ name: String, _ time: WallTime?) { self.init(name, time?.rfc3339) }
-    init(_ name: String, _ span: Instant.Span?) {
+    init(_ name: String, _ span: Instant.TimeAmount?) {
         self.init(name, span.map { .integer($0.milliseconds) } ?? .null)
     }
 }

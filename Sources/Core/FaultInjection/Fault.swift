@@ -13,7 +13,7 @@ public struct Fault: Sendable, Equatable {
         /// Pauses a node. The node applies this itself; no link is affected.
         case pause(NodeID)
         /// Delays each of a node's log writes by the given time. The node applies this itself.
-        case slowDisk(NodeID, Instant.Span)
+        case slowDisk(NodeID, Instant.TimeAmount)
     }
 
     /// The identifier, which is the same on every node.
@@ -49,11 +49,11 @@ public struct LinkEffect: Sendable, Equatable {
     public init() {}
 
     /// Whether any message can be affected.
-    public var acts: Bool { blocks || drop > 0 || duplicate > 0 || reorder > 0 || delay != nil }
+    public var hasEffect: Bool { blocks || drop > 0 || duplicate > 0 || reorder > 0 || delay != nil }
 
     /// Whether all probabilities are between 0 and 1, and the delay is valid.
-    public var isSound: Bool {
-        [drop, duplicate, reorder].allSatisfy { (0...1).contains($0) } && delay?.isSound != false
+    public var isValid: Bool {
+        [drop, duplicate, reorder].allSatisfy { (0...1).contains($0) } && delay?.isValid != false
     }
 }
 
@@ -71,48 +71,50 @@ public struct FaultDelay: Sendable, Equatable {
     }
 
     /// The longest allowed delay.
-    public static let most = Instant.Span.seconds(10)
+    public static let limit = Instant.TimeAmount.seconds(10)
 
     /// The minimum delay.
-    public let least: Instant.Span
+    public let minimum: Instant.TimeAmount
     /// The maximum delay.
-    public let greatest: Instant.Span
+    public let maximum: Instant.TimeAmount
     /// The distribution of delays.
     public let distribution: Distribution
 
     /// Creates a delay.
-    public init(least: Instant.Span, greatest: Instant.Span, distribution: Distribution = .uniform) {
-        self.least = least
-        self.greatest = greatest
+    public init(
+        minimum: Instant.TimeAmount, maximum: Instant.TimeAmount, distribution: Distribution = .uniform
+    ) {
+        self.minimum = minimum
+        self.maximum = maximum
         self.distribution = distribution
     }
 
     /// Whether 0 <= minimum <= maximum <= ``limit``.
-    public var isSound: Bool { .zero <= least && least <= greatest && greatest <= Self.most }
+    public var isValid: Bool { .zero <= minimum && minimum <= maximum && maximum <= Self.limit }
 
     /// Returns a random delay.
-    func draw(_ random: inout SeededGenerator) -> Instant.Span {
-        let width = Double(greatest.nanoseconds - least.nanoseconds)
-        let share: Double
+    func sample(_ random: inout SeededRandom) -> Instant.TimeAmount {
+        let width = Double(maximum.nanoseconds - minimum.nanoseconds)
+        let fraction: Double
         switch distribution {
-        case .uniform: share = random.unit()
+        case .uniform: fraction = random.nextUnitDouble()
         case .normal:
             // The sum of twelve uniform values has a standard deviation of 1 (Irwin-Hall), and is within six
             // of its mean.
-            let deviation = (0..<12).reduce(-6.0) { sum, _ in sum + random.unit() }
-            share = 0.5 + deviation / 6
-        case .pareto: share = (1 / (1 - random.unit()).squareRoot() - 1) / 9
+            let deviation = (0..<12).reduce(-6.0) { sum, _ in sum + random.nextUnitDouble() }
+            fraction = 0.5 + deviation / 6
+        case .pareto: fraction = (1 / (1 - random.nextUnitDouble()).squareRoot() - 1) / 9
         }
-        return least + Instant.Span(nanoseconds: Int64(width * min(max(share, 0), 1)))
+        return minimum + Instant.TimeAmount(nanoseconds: Int64(width * min(max(fraction, 0), 1)))
     }
 }
 
-extension SeededGenerator {
+extension SeededRandom {
     /// Returns a uniform random number in `0..<1`.
-    mutating func unit() -> Double { Double(next() >> 11) * 0x1p-53 }
+    mutating func nextUnitDouble() -> Double { Double(next() >> 11) * 0x1p-53 }
 
     /// Returns true with the given probability.
-    mutating func happens(_ likelihood: Double) -> Bool { unit() < likelihood }
+    mutating func nextBool(_ probability: Double) -> Bool { nextUnitDouble() < probability }
 }
 
 /// A network partition.
@@ -123,27 +125,27 @@ public enum Partition: Sendable, Equatable {
     case oneWay(from: [NodeID], to: [NodeID])
 
     /// The maximum number of nodes in a partition.
-    public static let most = 1_024
+    public static let maxNodes = 1_024
 
     /// Whether the partition lists at most ``maxNodes`` nodes.
-    public var isSound: Bool {
+    public var isValid: Bool {
         switch self {
-        case .groups(let groups, let bridge): groups.reduce(bridge.count) { $0 + $1.count } <= Self.most
-        case .oneWay(let from, let to): from.count + to.count <= Self.most
+        case .groups(let groups, let bridge): groups.reduce(bridge.count) { $0 + $1.count } <= Self.maxNodes
+        case .oneWay(let from, let to): from.count + to.count <= Self.maxNodes
         }
     }
 
     /// The links that the partition blocks.
-    public var blocked: Set<Way> {
-        var links: Set<Way> = []
-        func cut(_ sources: [NodeID], _ targets: [NodeID]) {
-            for source in sources { for target in targets { links.insert(Way(source, target)) } }
+    public var blocked: Set<DirectedLink> {
+        var links: Set<DirectedLink> = []
+        func block(_ sources: [NodeID], _ targets: [NodeID]) {
+            for source in sources { for target in targets { links.insert(DirectedLink(source, target)) } }
         }
         switch self {
-        case .oneWay(let sources, let targets): cut(sources, targets)
+        case .oneWay(let sources, let targets): block(sources, targets)
         case .groups(let groups, _):
-            for (place, group) in groups.enumerated() {
-                for (other, targets) in groups.enumerated() where other != place { cut(group, targets) }
+            for (index, group) in groups.enumerated() {
+                for (other, targets) in groups.enumerated() where other != index { block(group, targets) }
             }
         }
         return links
@@ -151,7 +153,7 @@ public enum Partition: Sendable, Equatable {
 }
 
 /// One direction of the link between two nodes.
-public struct Way: Hashable, Sendable {
+public struct DirectedLink: Hashable, Sendable {
     /// The sender.
     public let from: NodeID
     /// The receiver.

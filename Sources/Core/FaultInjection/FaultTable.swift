@@ -5,9 +5,9 @@ public enum FaultVerdict: Sendable, Equatable {
     /// The message is delivered normally.
     case pass
     /// The message is dropped, either at random or because the link is blocked.
-    case drop(isCut: Bool)
+    case drop(isBlocked: Bool)
     /// The message is delivered after a delay, in the given number of copies.
-    case deliver(after: Instant.Span, copies: Int)
+    case deliver(after: Instant.TimeAmount, copies: Int)
 }
 
 /// The reason why a fault was rejected.
@@ -25,17 +25,17 @@ public enum FaultError: Error, Sendable, Equatable {
 /// the n-th message on a link the same way.
 public struct FaultTable: Sendable {
     /// The maximum number of active faults.
-    public static let most = 256
+    public static let maxFaults = 256
     /// The maximum lifetime of a fault.
-    public static let longest = Instant.Span.seconds(600)
+    public static let maxDuration = Instant.TimeAmount.seconds(600)
     /// The maximum duration of a pause.
-    public static let longestPause = Instant.Span.seconds(60)
+    public static let maxPause = Instant.TimeAmount.seconds(60)
 
     fileprivate struct Entry {
         var fault: Fault
-        let blocked: Set<Way>
+        let blocked: Set<DirectedLink>
         var hits = FaultHits()
-        var lanes: [Way: Lane] = [:]
+        var linkStates: [DirectedLink: LinkRandomState] = [:]
     }
 
     private var entries: [Entry] = []
@@ -64,23 +64,23 @@ public struct FaultTable: Sendable {
     /// Adds a fault. If one with the same ID exists, replaces and returns it.
     @discardableResult
     public mutating func set(_ fault: Fault, at now: Instant) throws(FaultError) -> Fault? {
-        guard now < fault.expires, fault.expires <= now + Self.longest else { throw .unsound }
-        var blocked: Set<Way> = []
+        guard now < fault.expires, fault.expires <= now + Self.maxDuration else { throw .unsound }
+        var blocked: Set<DirectedLink> = []
         switch fault.kind {
-        case .link(_, _, let effect): guard effect.isSound, effect.acts else { throw .unsound }
+        case .link(_, _, let effect): guard effect.isValid, effect.hasEffect else { throw .unsound }
         case .partition(let partition):
-            guard partition.isSound else { throw .unsound }
+            guard partition.isValid else { throw .unsound }
             blocked = partition.blocked
-        case .pause: guard fault.expires <= now + Self.longestPause else { throw .unsound }
-        case .slowDisk(_, let delay): guard delay > .zero, delay <= FaultDelay.most else { throw .unsound }
+        case .pause: guard fault.expires <= now + Self.maxPause else { throw .unsound }
+        case .slowDisk(_, let delay): guard delay > .zero, delay <= FaultDelay.limit else { throw .unsound }
         }
         let entry = Entry(fault: fault, blocked: blocked)
         defer { refreshDeadline() }
-        if let place = entries.firstIndex(where: { $0.fault.id == fault.id }) {
-            defer { entries[place] = entry }
-            return entries[place].fault
+        if let index = entries.firstIndex(where: { $0.fault.id == fault.id }) {
+            defer { entries[index] = entry }
+            return entries[index].fault
         }
-        guard entries.count < Self.most else { throw .tooMany }
+        guard entries.count < Self.maxFaults else { throw .tooMany }
         entries.append(entry)
         return nil
     }
@@ -94,11 +94,11 @@ public struct FaultTable: Sendable {
         return remove { $0.expires <= now }
     }
 
-    private mutating func remove(_ isGone: (Fault) -> Bool) -> [Fault] {
-        let gone = entries.filter { isGone($0.fault) }.map(\.fault)
-        entries.removeAll { isGone($0.fault) }
+    private mutating func remove(_ shouldRemove: (Fault) -> Bool) -> [Fault] {
+        let removed = entries.filter { shouldRemove($0.fault) }.map(\.fault)
+        entries.removeAll { shouldRemove($0.fault) }
         refreshDeadline()
-        return gone
+        return removed
     }
 
     private mutating func refreshDeadline() {
@@ -106,63 +106,63 @@ public struct FaultTable: Sendable {
     }
 
     /// Returns the extra latency of a node's disk writes, which is the largest delay among its active faults.
-    public func diskDelay(of node: NodeID, at now: Instant) -> Instant.Span {
-        entries.reduce(.zero) { longest, entry in
+    public func diskDelay(of node: NodeID, at now: Instant) -> Instant.TimeAmount {
+        entries.reduce(.zero) { maxDuration, entry in
             guard case .slowDisk(node, let delay) = entry.fault.kind, entry.fault.expires > now else {
-                return longest
+                return maxDuration
             }
-            return max(longest, delay)
+            return max(maxDuration, delay)
         }
     }
 
     /// Returns whether all messages in this direction are blocked.
-    public func cuts(_ from: NodeID, _ to: NodeID, at now: Instant) -> Bool {
+    public func isBlocked(_ from: NodeID, _ to: NodeID, at now: Instant) -> Bool {
         entries.contains { $0.fault.expires > now && $0.blocks(from, to) }
     }
 
     /// Counts an incoming message that was dropped because its link is blocked, which the sender did not
     /// know.
-    public mutating func noteCut(_ from: NodeID, _ to: NodeID, at now: Instant) {
+    public mutating func recordBlocked(_ from: NodeID, _ to: NodeID, at now: Instant) {
         guard
-            let place = entries.firstIndex(where: { $0.fault.expires > now && $0.blocks(from, to) })
+            let index = entries.firstIndex(where: { $0.fault.expires > now && $0.blocks(from, to) })
         else { return }
-        entries[place].hits.seen += 1
-        entries[place].hits.blocked += 1
+        entries[index].hits.seen += 1
+        entries[index].hits.blocked += 1
         total.seen += 1
         total.blocked += 1
     }
 
     /// Counts a delayed message that was dropped because the delay queue was full.
-    public mutating func noteOverflow() { total.overflowed += 1 }
+    public mutating func recordOverflow() { total.overflowed += 1 }
 
     /// Decides how to deliver an outgoing message. Delays preserve the order on a link, except that messages
     /// chosen for reordering are held longer and do not hold up others.
     public mutating func decide(from: NodeID, to: NodeID, bytes: Int, at now: Instant) -> FaultVerdict {
         guard !entries.isEmpty else { return .pass }
         var isLost = false
-        var isCut = false
+        var isBlocked = false
         var due = now
         var copies = 1
-        var isConcerned = false
-        for place in entries.indices where entries[place].fault.expires > now {
-            if entries[place].blocks(from, to) {
-                entries[place].hits.seen += 1
-                entries[place].hits.blocked += 1
-                isCut = true
-                isConcerned = true
-            } else if let effect = entries[place].effect(from, to) {
-                let fate = entries[place].draw(effect, Way(from, to), from: due)
-                isLost = isLost || fate.isLost
-                due = fate.due
-                copies += fate.isDouble ? 1 : 0
-                isConcerned = true
-                if fate.isReordered { total.reordered += 1 }
+        var isAffected = false
+        for index in entries.indices where entries[index].fault.expires > now {
+            if entries[index].blocks(from, to) {
+                entries[index].hits.seen += 1
+                entries[index].hits.blocked += 1
+                isBlocked = true
+                isAffected = true
+            } else if let effect = entries[index].effect(from, to) {
+                let outcome = entries[index].apply(effect, DirectedLink(from, to), from: due)
+                isLost = isLost || outcome.isLost
+                due = outcome.due
+                copies += outcome.isDouble ? 1 : 0
+                isAffected = true
+                if outcome.isReordered { total.reordered += 1 }
             }
         }
-        guard isConcerned else { return .pass }
+        guard isAffected else { return .pass }
         total.seen += 1
-        if isCut { total.blocked += 1 } else if isLost { total.dropped += 1 }
-        if isCut || isLost { return .drop(isCut: isCut) }
+        if isBlocked { total.blocked += 1 } else if isLost { total.dropped += 1 }
+        if isBlocked || isLost { return .drop(isBlocked: isBlocked) }
         if copies > 1 { total.duplicated += 1 }
         if due > now { total.delayed += 1 }
         return due > now || copies > 1 ? .deliver(after: due - now, copies: copies) : .pass
@@ -170,15 +170,15 @@ public struct FaultTable: Sendable {
 }
 
 /// The random state of one fault on one link.
-fileprivate struct Lane {
-    var drop, duplicate, reorder, delay: SeededGenerator
+fileprivate struct LinkRandomState {
+    var drop, duplicate, reorder, delay: SeededRandom
     /// The delivery time of the last message that was not reordered.
     var last = Instant.zero
 
-    init(_ seed: UInt64, _ link: Way) {
-        var random = SeededGenerator(seed: seed)
+    init(_ seed: UInt64, _ link: DirectedLink) {
+        var random = SeededRandom(seed: seed)
         // Mix the endpoints into the seed, so that each link gets its own sequence.
-        random = SeededGenerator(
+        random = SeededRandom(
             seed: random.next() ^ (link.from.rawValue &* 0x1_0000_0001) ^ link.to.rawValue << 20)
         drop = random.split()
         duplicate = random.split()
@@ -189,13 +189,13 @@ fileprivate struct Lane {
 
 extension FaultTable.Entry {
     /// The range of the extra delay for a reordered message.
-    private static var overtaking: Range<Instant.Span> { .milliseconds(5)..<(.milliseconds(50)) }
+    private static var reorderDelay: Range<Instant.TimeAmount> { .milliseconds(5)..<(.milliseconds(50)) }
 
     func blocks(_ from: NodeID, _ to: NodeID) -> Bool {
         switch fault.kind {
         case .link(let source, let target, let effect):
             effect.blocks && source ?? from == from && target ?? to == to
-        case .partition: blocked.contains(Way(from, to))
+        case .partition: blocked.contains(DirectedLink(from, to))
         case .pause, .slowDisk: false
         }
     }
@@ -208,17 +208,17 @@ extension FaultTable.Entry {
     }
 
     /// Applies this fault alone to a message that would otherwise arrive at `start`.
-    mutating func draw(
-        _ effect: LinkEffect, _ link: Way, from start: Instant
+    mutating func apply(
+        _ effect: LinkEffect, _ link: DirectedLink, from start: Instant
     ) -> (isLost: Bool, isDouble: Bool, isReordered: Bool, due: Instant) {
-        var lane = lanes[link] ?? Lane(effect.seed, link)
-        defer { lanes[link] = lane }
+        var state = linkStates[link] ?? LinkRandomState(effect.seed, link)
+        defer { linkStates[link] = state }
         // Draw every value for every message, so that no decision depends on the outcome of another.
-        let isLost = lane.drop.happens(effect.drop)
-        let isDouble = lane.duplicate.happens(effect.duplicate)
-        let isReordered = lane.reorder.happens(effect.reorder)
-        let extra = lane.reorder.next(in: Self.overtaking)
-        let delay = effect.delay?.draw(&lane.delay) ?? .zero
+        let isLost = state.drop.nextBool(effect.drop)
+        let isDouble = state.duplicate.nextBool(effect.duplicate)
+        let isReordered = state.reorder.nextBool(effect.reorder)
+        let extra = state.reorder.next(in: Self.reorderDelay)
+        let delay = effect.delay?.sample(&state.delay) ?? .zero
         hits.seen += 1
         guard !isLost else {
             hits.dropped += 1
@@ -227,10 +227,10 @@ extension FaultTable.Entry {
         var due = start + delay
         if isReordered {
             due = due + extra
-        } else if lane.last >= due, lane.last > start {
-            due = lane.last + Instant.Span(nanoseconds: 1)
+        } else if state.last >= due, state.last > start {
+            due = state.last + Instant.TimeAmount(nanoseconds: 1)
         }
-        if !isReordered { lane.last = due }
+        if !isReordered { state.last = due }
         if isReordered { hits.reordered += 1 }
         if isDouble { hits.duplicated += 1 }
         if due > start { hits.delayed += 1 }

@@ -3,10 +3,10 @@
 internal import Primitives
 
 /// A fragment of an event's body, together with all of the event's metadata.
-struct EventPart: Equatable, Sendable {
+struct EventFragment: Equatable, Sendable {
     var id: EventID
     var topic: String
-    var ttl, age: Instant.Span
+    var ttl, age: Instant.TimeAmount
     var hops: Int
     /// The length of the whole body, in bytes.
     var length: Int
@@ -15,19 +15,19 @@ struct EventPart: Equatable, Sendable {
 
     /// Returns the number of fragments in a body of this length.
     static func count(of length: Int) -> Int {
-        max(1, (length + EventOptions.partSize - 1) / EventOptions.partSize)
+        max(1, (length + EventOptions.fragmentSize - 1) / EventOptions.fragmentSize)
     }
 }
 
 /// A summary of the events that a node has seen in the streams `first...last`. Streams in that range that are
 /// not listed are unknown to it.
 struct EventDigest: Equatable, Sendable {
-    var wantsAnswer: Bool
+    var wantsReply: Bool
     var first, last: EventStream
     var streams: [(stream: EventStream, seen: SeenCounters)]
 
     static func == (a: EventDigest, b: EventDigest) -> Bool {
-        a.wantsAnswer == b.wantsAnswer && a.first == b.first && a.last == b.last
+        a.wantsReply == b.wantsReply && a.first == b.first && a.last == b.last
             && a.streams.elementsEqual(b.streams) { $0.stream == $1.stream && $0.seen == $1.seen }
     }
 }
@@ -36,11 +36,11 @@ struct EventDigest: Equatable, Sendable {
 struct EventReceipt: Equatable, Sendable {
     var process, counter: UInt64
     var hops: Int
-    var age: Instant.Span
+    var age: Instant.TimeAmount
 }
 
 enum EventMessage: Equatable, Sendable {
-    case part(EventPart)
+    case part(EventFragment)
     case digest(EventDigest)
     /// Reports to the origin that the sender has received these events.
     case receipts([EventReceipt])
@@ -48,7 +48,7 @@ enum EventMessage: Equatable, Sendable {
     case noted([EventReceipt])
 
     /// The maximum number of receipts in one message.
-    static let mostReceipts = 32
+    static let maxReceipts = 32
 
     func encode() -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
@@ -66,7 +66,7 @@ enum EventMessage: Equatable, Sendable {
             writer.raw(part.bytes)
         case .digest(let digest):
             writer.byte(EventMessageKind.digest.rawValue)
-            writer.bool(digest.wantsAnswer)
+            writer.bool(digest.wantsReply)
             writer.stream(digest.first)
             writer.stream(digest.last)
             for (stream, seen) in digest.streams {
@@ -80,13 +80,13 @@ enum EventMessage: Equatable, Sendable {
     }
 
     init(_ payload: ArraySlice<UInt8>) throws(ByteReaderError) {
-        guard payload.count <= MembershipOptions.longestPayload else { throw .malformed }
+        guard payload.count <= MembershipOptions.maxPayloadBytes else { throw .malformed }
         var reader = ByteReader(payload)
         switch EventMessageKind(rawValue: try reader.byte()) {
-        case .part: self = .part(try EventPart(from: &reader))
+        case .part: self = .part(try EventFragment(from: &reader))
         case .digest:
             var digest = EventDigest(
-                wantsAnswer: try reader.bool(), first: try EventStream(from: &reader),
+                wantsReply: try reader.bool(), first: try EventStream(from: &reader),
                 last: try EventStream(from: &reader), streams: [])
             while !reader.isAtEnd {
                 digest.streams.append((try EventStream(from: &reader), try SeenCounters(from: &reader)))
@@ -101,33 +101,33 @@ enum EventMessage: Equatable, Sendable {
 
     private static func receipts(_ reader: inout ByteReader) throws(ByteReaderError) -> [EventReceipt] {
         let count = try reader.count()
-        guard count <= mostReceipts else { throw .malformed }
+        guard count <= maxReceipts else { throw .malformed }
         var receipts: [EventReceipt] = []
         for _ in 0..<count {
             receipts.append(
                 EventReceipt(
                     process: try reader.varint(), counter: try reader.varint(), hops: try reader.hops(),
-                    age: try reader.span(most: EventOptions.longestTTL)))
+                    age: try reader.span(limit: EventOptions.maxTTL)))
         }
         return receipts
     }
 }
 
-extension EventPart {
+extension EventFragment {
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let stream = try EventStream(from: &reader)
         id = EventID(origin: stream.origin, process: stream.process, counter: try reader.varint())
         hops = try reader.hops()
-        ttl = try reader.span(most: EventOptions.longestTTL)
-        age = try reader.span(most: EventOptions.longestTTL)
+        ttl = try reader.span(limit: EventOptions.maxTTL)
+        age = try reader.span(limit: EventOptions.maxTTL)
         topic = try reader.string()
         length = try reader.count()
         part = Int(try reader.byte())
-        guard id.counter > 0, id.counter < .max, length <= EventOptions.longestBody, !topic.isEmpty,
-            topic.utf8.count <= EventOptions.longestTopic, part < Self.count(of: length)
+        guard id.counter > 0, id.counter < .max, length <= EventOptions.maxBodyBytes, !topic.isEmpty,
+            topic.utf8.count <= EventOptions.maxTopicBytes, part < Self.count(of: length)
         else { throw .malformed }
-        let start = part * EventOptions.partSize
-        bytes = try reader.raw(min(EventOptions.partSize, length - start))
+        let start = part * EventOptions.fragmentSize
+        bytes = try reader.raw(min(EventOptions.fragmentSize, length - start))
     }
 }
 
@@ -164,9 +164,9 @@ extension ByteReader {
         return hops
     }
 
-    fileprivate mutating func span(most: Instant.Span) throws(ByteReaderError) -> Instant.Span {
+    fileprivate mutating func span(limit: Instant.TimeAmount) throws(ByteReaderError) -> Instant.TimeAmount {
         let milliseconds = try count()
-        guard milliseconds <= most.milliseconds else { throw .malformed }
+        guard milliseconds <= limit.milliseconds else { throw .malformed }
         return .milliseconds(milliseconds)
     }
 }

@@ -45,22 +45,22 @@ public struct Event: Equatable, Sendable {
     /// The payload.
     public var body: [UInt8]
     /// How long after publication the event expires.
-    public var ttl: Instant.Span
+    public var ttl: Instant.TimeAmount
     /// The number of hops that it took to reach this node. Zero at its origin.
     public var hops: Int
     /// Its age on arrival: the time it spent on other nodes, excluding network transit.
-    public var age: Instant.Span
+    public var age: Instant.TimeAmount
     /// When it arrived.
     public var received: Instant
     /// Its position in this node's arrival order, starting at 1.
-    public var place: UInt64
+    public var position: UInt64
 
     /// When it expires on this node.
     public var expires: Instant { received + (ttl - age) }
 }
 
 /// The reason why an event can't be published.
-public enum EventRefusal: Error, Equatable, Sendable {
+public enum EventRejection: Error, Equatable, Sendable {
     /// The topic is empty or longer than ``EventOptions/maxTopicBytes``.
     case badTopic
     /// The body is longer than ``EventOptions/maxBodyBytes``.
@@ -74,7 +74,7 @@ public enum EventRefusal: Error, Equatable, Sendable {
 /// The settings of ``EventGossip``. This target's documentation explains the defaults.
 public struct EventOptions: Sendable, Equatable {
     /// The interval between gossip rounds.
-    public var round = Instant.Span.milliseconds(200)
+    public var round = Instant.TimeAmount.milliseconds(200)
     /// The number of peers that a new event is pushed to in each round.
     public var fanout = 3
     /// The number of rounds in which a new event is pushed.
@@ -82,24 +82,24 @@ public struct EventOptions: Sendable, Equatable {
     /// The number of rounds between anti-entropy exchanges with a random peer.
     public var compareEvery = 5
     /// The maximum number of stored events, and the maximum total size of their topics and bodies.
-    public var mostEvents = 1_024, mostBytes = 1 << 20
+    public var maxEvents = 1_024, maxBytes = 1 << 20
 
     /// Creates the default options.
     public init() {}
 
     /// The maximum sizes of a topic and a body. A body is 4 KiB plus a prefix with its publication
     /// timestamps.
-    public static let longestTopic = 128, longestBody = 4_096 + 18
+    public static let maxTopicBytes = 128, maxBodyBytes = 4_096 + 18
     /// The maximum time to live of an event.
-    public static let longestTTL = Instant.Span.seconds(86_400)
+    public static let maxTTL = Instant.TimeAmount.seconds(86_400)
     /// The number of body bytes per datagram.
-    static let partSize = 960
+    static let fragmentSize = 960
     /// The maximum number of event datagrams sent per round, and in response to one digest.
-    static let mostInRound = 48, mostInRepair = 32
+    static let maxDatagramsPerRound = 48, maxDatagramsPerRepair = 32
     /// The maximum number of partially received events.
-    static let mostPartial = 32
+    static let maxPartialEvents = 32
     /// The maximum number of peers.
-    public static let mostPeers = 1_024
+    public static let maxPeers = 1_024
 }
 
 /// The nodes that have received an event, as far as its origin knows.
@@ -110,7 +110,7 @@ public struct EventCoverage: Sendable {
         /// The number of hops that the event took to reach the node.
         public var hops: Int
         /// The event's age on arrival; see ``Event/age``.
-        public var age: Instant.Span
+        public var age: Instant.TimeAmount
     }
 
     /// The nodes that have the event, ordered by ID.
@@ -124,7 +124,7 @@ public struct EventCounters: Equatable, Sendable {
     /// Events dropped because they expired, and because the store was full.
     public var expired: UInt64 = 0, evicted: UInt64 = 0
     /// Missing events that will no longer be accepted, because too many gaps were open.
-    public var givenUp: UInt64 = 0
+    public var skipped: UInt64 = 0
     /// Anti-entropy exchanges started, and events resent to peers that lacked them.
     public var comparisons: UInt64 = 0, repairs: UInt64 = 0
     /// Datagrams sent, and payload bytes sent and received.

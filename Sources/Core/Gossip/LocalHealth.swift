@@ -4,12 +4,12 @@
 /// the slow node itself. It then gives its peers more time.
 struct LocalHealth: Sendable {
     private(set) var score = 0
-    let worst: Int
+    let maxScore: Int
 
-    init(worst: Int) { self.worst = max(0, min(worst, 255)) }
+    init(maxScore: Int) { self.maxScore = max(0, min(maxScore, 255)) }
 
     /// The factor applied to probe periods and timeouts.
     var multiplier: Int { score + 1 }
 
-    mutating func note(_ change: Int) { score = max(0, min(worst, score + change)) }
+    mutating func adjust(_ change: Int) { score = max(0, min(maxScore, score + change)) }
 }

@@ -38,7 +38,7 @@ public struct Incarnation: Hashable, Comparable, Sendable {
 }
 
 /// A gossiped update about a member's state.
-struct Rumour: Equatable, Sendable {
+struct GossipUpdate: Equatable, Sendable {
     var member: NodeID
     var state: MemberState
     var incarnation: Incarnation
@@ -59,19 +59,19 @@ public enum TransitionCause: Equatable, Sendable {
     /// No direct or indirect ack arrived in time. `nacks` helpers reported that they got no response either.
     case probeFailed(sequence: UInt32, helpers: [NodeID], nacks: Int)
     /// A peer gossiped an update that originated at `source`.
-    case rumour(from: NodeID, source: NodeID)
+    case gossip(from: NodeID, source: NodeID)
     /// The member refuted an update about its current process.
     case refuted(from: NodeID)
     /// The member reported the change directly.
-    case ownWord
+    case selfReported
     /// The suspicion timed out. The listed nodes had found the member unreachable.
     case suspicionExpired(by: [NodeID])
     /// The given node reported a new process of the member.
     case restarted(from: NodeID)
     /// This node refuted the claim by `source` that it is suspect or dead.
-    case objected(to: MemberState, source: NodeID)
+    case selfRefuted(to: MemberState, source: NodeID)
     /// This node was instructed to leave.
-    case told
+    case leaveRequested
 }
 
 /// A change in a node's view of a member, or of itself.

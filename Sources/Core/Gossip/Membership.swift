@@ -24,16 +24,16 @@ public struct Membership: Sendable {
         var since: Instant
         /// The nodes that found the member unreachable. Kept after it is declared dead.
         var confirmers: [NodeID] = []
-        var heard: Instant?
-        var heardThrough: Instant?
-        var roundTrip: Instant.Span?
-        var smoothed: Instant.Span?
+        var lastHeard: Instant?
+        var lastIndirectAck: Instant?
+        var roundTrip: Instant.TimeAmount?
+        var smoothed: Instant.TimeAmount?
         /// The number of consecutive probes without a direct ack, or nil if it was never probed.
         var missed: Int?
         /// When the first of those probes was sent.
         var missedSince: Instant?
         /// Whether the last probe got an indirect ack.
-        var reachedThrough = false
+        var reachedIndirectly = false
         var paused: (milliseconds: UInt64, told: Instant)?
         var health: UInt8 = 0
         var phi = PhiDetector()
@@ -47,23 +47,23 @@ public struct Membership: Sendable {
         var timeout, end: Instant
         var helpers: [NodeID] = []
         var nacks: Set<NodeID> = []
-        var hasAskedHelpers = false
-        var isAnswered = false
-        var isAnsweredThrough = false
+        var hasSentPingRequests = false
+        var isAcked = false
+        var isAckedIndirectly = false
     }
 
     /// A probe sent on behalf of another node.
-    struct Help: Sendable {
+    struct IndirectProbe: Sendable {
         var sequence: UInt32
-        var target, asker: NodeID
-        var askersSequence: UInt32
+        var target, requester: NodeID
+        var requesterSequence: UInt32
         var nackAt: Instant
         var end: Instant
         var hasNacked = false
     }
 
     /// This node's ID.
-    public let own: NodeID
+    public let localID: NodeID
     /// The incarnation that this node advertises.
     public internal(set) var incarnation: Incarnation
     /// The settings.
@@ -74,21 +74,21 @@ public struct Membership: Sendable {
     public private(set) var deadline: Instant
 
     var members: [Member]
-    var rumours = Rumours()
+    var updates = GossipQueue()
     var suspicions: [Suspicion] = []
     var health: LocalHealth
     var isLeaving = false
-    var random: SeededGenerator
+    var random: SeededRandom
     var round: [NodeID] = []
     /// The member to probe again in the next period.
-    var again: NodeID?
+    var retryTarget: NodeID?
     var probe: Probe?
     var deadProbe: (sequence: UInt32, target: NodeID)?
-    var helps: [Help] = []
+    var indirectProbes: [IndirectProbe] = []
     var sequence: UInt32
     var periods: UInt64 = 0
     var nextPeriod: Instant
-    var lastPause: (length: Instant.Span, ended: Instant)?
+    var lastPause: (length: Instant.TimeAmount, ended: Instant)?
 
     /// Creates a view in which all peers are alive. The first probe starts at a random time within one
     /// period.
@@ -98,22 +98,22 @@ public struct Membership: Sendable {
     ///   - peers: The cluster's other nodes. Any beyond ``MembershipOptions/maxMembers`` are ignored.
     ///   - options: The period and probe timeout must be positive.
     public init(
-        own: NodeID, process: UInt64, peers: [NodeID], options: MembershipOptions = MembershipOptions(),
+        localID: NodeID, process: UInt64, peers: [NodeID], options: MembershipOptions = MembershipOptions(),
         seed: UInt64, at now: Instant
     ) {
         precondition(options.period > .zero && options.probeTimeout > .zero)
-        self.own = own
+        self.localID = localID
         self.options = options
         incarnation = Incarnation(process: process)
-        members = Set(peers).subtracting([own]).sorted().prefix(MembershipOptions.mostMembers).map {
+        members = Set(peers).subtracting([localID]).sorted().prefix(MembershipOptions.maxMembers).map {
             Member(id: $0, since: now)
         }
-        health = LocalHealth(worst: options.worstHealth)
-        random = SeededGenerator(seed: seed)
+        health = LocalHealth(maxScore: options.maxHealthScore)
+        random = SeededRandom(seed: seed)
         sequence = UInt32(truncatingIfNeeded: random.next())
         nextPeriod = now + random.next(in: .zero..<options.period)
         deadline = nextPeriod
-        rumours.add(ownRumour)
+        updates.add(localUpdate)
     }
 
     /// Handles a datagram from `peer`. Malformed datagrams and those from non-members are counted and
@@ -121,45 +121,47 @@ public struct Membership: Sendable {
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
-        notice(now)
+        detectPause(now)
         counters.bytesReceived += UInt64(payload.count)
-        guard let place = place(of: peer) else {
+        guard let index = index(of: peer) else {
             counters.unknownSenders += 1
             return
         }
         var reader = ByteReader(payload)
-        var rumours: [Rumour] = []
+        var updates: [GossipUpdate] = []
         let message: MembershipMessage
         do throws(ByteReaderError) {
-            guard payload.count <= MembershipOptions.longestPayload else { throw .malformed }
+            guard payload.count <= MembershipOptions.maxPayloadBytes else { throw .malformed }
             message = try MembershipMessage(from: &reader)
-            while !reader.isAtEnd { rumours.append(try Rumour(from: &reader)) }
+            while !reader.isAtEnd { updates.append(try GossipUpdate(from: &reader)) }
         } catch {
             counters.malformed += 1
             return
         }
-        hear(message, from: place, at: now)
-        let word = Rumour(
+        recordArrival(message, from: index, at: now)
+        let senderUpdate = GossipUpdate(
             member: peer, state: message.isLeaving ? .left : .alive, incarnation: message.incarnation,
             source: peer)
-        take(word, from: peer, at: now, into: &effects)
-        let told = incarnation
-        for rumour in rumours { take(rumour, from: peer, at: now, into: &effects) }
+        handle(senderUpdate, from: peer, at: now, into: &effects)
+        let previousIncarnation = incarnation
+        for update in updates { handle(update, from: peer, at: now, into: &effects) }
         act(on: message, from: peer, at: now, into: &effects)
         // Send a refutation immediately, unless the ack of a ping already carries it.
-        if incarnation != told, !message.body.isPing { send(.tell, to: peer, at: now, into: &effects) }
-        reckon()
+        if incarnation != previousIncarnation, !message.body.isPing {
+            send(.gossip, to: peer, at: now, into: &effects)
+        }
+        updateDeadline()
     }
 
     /// Runs the timers that are due. An early call does nothing. A late call means that this node was paused
     /// or overloaded, so no peer is suspected for the missed time.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
-        notice(now)
-        endSuspicions(at: now, into: &effects)
-        callSuspects(at: now, into: &effects)
-        turnHelps(at: now, into: &effects)
-        turnProbe(at: now, into: &effects)
-        reckon()
+        detectPause(now)
+        expireSuspicions(at: now, into: &effects)
+        pingSuspects(at: now, into: &effects)
+        advanceIndirectProbes(at: now, into: &effects)
+        advanceProbe(at: now, into: &effects)
+        updateDeadline()
     }
 
     /// Announces to a few members that this node is leaving, and they gossip it further. The node still
@@ -167,52 +169,54 @@ public struct Membership: Sendable {
     public mutating func leave(at now: Instant, into effects: inout [Effect]) {
         guard !isLeaving else { return }
         isLeaving = true
-        rumours.add(ownRumour)
+        updates.add(localUpdate)
         effects.append(
             .transition(
                 MemberTransition(
-                    member: own, from: .alive, to: .left, incarnation: incarnation, cause: .told, at: now)))
-        for peer in choose(max(options.helpers, scaled(1)), except: own) {
-            send(.tell, to: peer, at: now, into: &effects)
+                    member: localID, from: .alive, to: .left, incarnation: incarnation,
+                    cause: .leaveRequested, at: now)))
+        for peer in choose(max(options.helpers, scaled(1)), except: localID) {
+            send(.gossip, to: peer, at: now, into: &effects)
         }
     }
 
     /// Adds a member. Returns false if it is already a member or there are too many.
     public mutating func add(_ peer: NodeID, at now: Instant) -> Bool {
-        guard peer != own, place(of: peer) == nil, members.count < MembershipOptions.mostMembers else {
+        guard peer != localID, index(of: peer) == nil, members.count < MembershipOptions.maxMembers else {
             return false
         }
-        let place = members.firstIndex { $0.id > peer } ?? members.count
-        members.insert(Member(id: peer, since: now), at: place)
+        let index = members.firstIndex { $0.id > peer } ?? members.count
+        members.insert(Member(id: peer, since: now), at: index)
         round.insert(peer, at: Int(random.next(below: UInt64(round.count + 1))))
         return true
     }
 
     /// Removes a member. Returns false if it is not a member.
     public mutating func remove(_ peer: NodeID) -> Bool {
-        guard let place = place(of: peer) else { return false }
-        members.remove(at: place)
+        guard let index = index(of: peer) else { return false }
+        members.remove(at: index)
         round.removeAll { $0 == peer }
         suspicions.removeAll { $0.member == peer }
-        helps.removeAll { $0.target == peer || $0.asker == peer }
-        rumours.remove(about: peer)
+        indirectProbes.removeAll { $0.target == peer || $0.requester == peer }
+        updates.remove(about: peer)
         if probe?.target == peer { probe = nil }
-        reckon()
+        updateDeadline()
         return true
     }
 
     /// The members that are alive or suspect.
-    public var living: [NodeID] { members.filter { $0.state <= .suspect }.map(\.id) }
+    public var liveMembers: [NodeID] { members.filter { $0.state <= .suspect }.map(\.id) }
 
     // MARK: Helpers
 
     /// The update that describes this node's own state.
-    var ownRumour: Rumour {
-        Rumour(member: own, state: isLeaving ? .left : .alive, incarnation: incarnation, source: own)
+    var localUpdate: GossipUpdate {
+        GossipUpdate(
+            member: localID, state: isLeaving ? .left : .alive, incarnation: incarnation, source: localID)
     }
 
     /// Finds a member's index by binary search.
-    func place(of id: NodeID) -> Int? {
+    func index(of id: NodeID) -> Int? {
         var (low, high) = (0, members.count)
         while low < high {
             let middle = (low + high) / 2
@@ -229,33 +233,35 @@ public struct Membership: Sendable {
 
     /// Detects that this node was paused and restarts its timers, so that no peer is suspected for messages
     /// that this node could not receive.
-    private mutating func notice(_ now: Instant) {
+    private mutating func detectPause(_ now: Instant) {
         let late = now - deadline
-        guard deadline < now, late > options.pauseAfter else { return }
+        guard deadline < now, late > options.pauseThreshold else { return }
         counters.pauses += 1
         lastPause = (late, now)
-        health.note(1)
-        for place in suspicions.indices { suspicions[place].postpone(by: late) }
+        health.adjust(1)
+        for index in suspicions.indices { suspicions[index].postpone(by: late) }
         probe = nil
-        helps.removeAll()
+        indirectProbes.removeAll()
         nextPeriod = now + random.next(in: .zero..<options.probeTimeout)
-        reckon()
+        updateDeadline()
     }
 
-    private mutating func reckon() {
+    private mutating func updateDeadline() {
         var earliest = nextPeriod
-        if let probe, !probe.hasAskedHelpers, !probe.isAnswered { earliest = min(earliest, probe.timeout) }
-        for suspicion in suspicions { earliest = min(earliest, suspicion.deadline, suspicion.nextCall) }
-        for help in helps { earliest = min(earliest, help.hasNacked ? help.end : help.nackAt) }
+        if let probe, !probe.hasSentPingRequests, !probe.isAcked { earliest = min(earliest, probe.timeout) }
+        for suspicion in suspicions { earliest = min(earliest, suspicion.deadline, suspicion.nextPing) }
+        for indirectProbe in indirectProbes {
+            earliest = min(earliest, indirectProbe.hasNacked ? indirectProbe.end : indirectProbe.nackAt)
+        }
         deadline = earliest
     }
 
     /// Records the arrival of a message, and the sender's health data from its header.
-    private mutating func hear(_ message: MembershipMessage, from place: Int, at now: Instant) {
-        members[place].heard = now
-        members[place].health = message.health
-        members[place].paused = message.paused > 0 ? (message.paused, now) : nil
-        members[place].phi.hear(at: now)
+    private mutating func recordArrival(_ message: MembershipMessage, from index: Int, at now: Instant) {
+        members[index].lastHeard = now
+        members[index].health = message.health
+        members[index].paused = message.paused > 0 ? (message.paused, now) : nil
+        members[index].phi.recordArrival(at: now)
     }
 
     /// Sends a message with as many piggybacked updates as fit. If the recipient is not considered alive,
@@ -264,7 +270,7 @@ public struct Membership: Sendable {
         _ body: MembershipMessage.Body, to peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         var paused: UInt64 = 0
-        if let lastPause, now - lastPause.ended < options.pauseTold {
+        if let lastPause, now - lastPause.ended < options.pauseReportDuration {
             paused = UInt64(clamping: lastPause.length.milliseconds)
         }
         let message = MembershipMessage(
@@ -272,14 +278,15 @@ public struct Membership: Sendable {
             paused: paused)
         var writer = ByteWriter(capacity: 64)
         message.encode(into: &writer)
-        var urgent: Rumour?
-        if let place = place(of: peer), members[place].state != .alive {
-            urgent = Rumour(
-                member: peer, state: members[place].state, incarnation: members[place].incarnation,
-                source: members[place].confirmers.first ?? own)
+        var urgent: GossipUpdate?
+        if let index = index(of: peer), members[index].state != .alive {
+            urgent = GossipUpdate(
+                member: peer, state: members[index].state, incarnation: members[index].incarnation,
+                source: members[index].confirmers.first ?? localID)
         }
-        let room = MembershipOptions.longestPayload - writer.count
-        rumours.encode(into: &writer, room: room, limit: scaled(options.transmissions), urgent: urgent)
+        let capacity = MembershipOptions.maxPayloadBytes - writer.count
+        updates.encode(
+            into: &writer, capacity: capacity, limit: scaled(options.retransmitMultiplier), urgent: urgent)
         counters.sent += 1
         counters.bytesSent += UInt64(writer.count)
         effects.append(.send(to: peer, payload: writer.take()))
@@ -287,11 +294,11 @@ public struct Membership: Sendable {
 
     /// Returns up to `count` random members that are alive or suspect.
     mutating func choose(_ count: Int, except excluded: NodeID) -> [NodeID] {
-        var candidates = living.filter { $0 != excluded }
+        var candidates = liveMembers.filter { $0 != excluded }
         var chosen: [NodeID] = []
         while chosen.count < count, !candidates.isEmpty {
-            let place = Int(random.next(below: UInt64(candidates.count)))
-            candidates.swapAt(place, candidates.count - 1)
+            let index = Int(random.next(below: UInt64(candidates.count)))
+            candidates.swapAt(index, candidates.count - 1)
             chosen.append(candidates.removeLast())
         }
         return chosen

@@ -14,7 +14,7 @@ struct MembershipMessage: Equatable, Sendable {
         /// The sender is alive, but has no ack yet from the target of the indirect probe.
         case nack(UInt32, NodeID)
         /// Carries only updates, and gets no reply.
-        case tell
+        case gossip
 
         var isPing: Bool { if case .ping = self { true } else { false } }
     }
@@ -35,7 +35,7 @@ struct MembershipMessage: Equatable, Sendable {
             case .pingRequest(let sequence, let target): (.pingRequest, sequence, target)
             case .ack(let sequence, let target): (.ack, sequence, target)
             case .nack(let sequence, let target): (.nack, sequence, target)
-            case .tell: (.tell, nil, nil)
+            case .gossip: (.tell, nil, nil)
             }
         writer.byte(kind.rawValue)
         writer.varint(incarnation.process)
@@ -66,7 +66,7 @@ struct MembershipMessage: Equatable, Sendable {
         case .pingRequest: body = .pingRequest(try reader.fixed(), try reader.counter())
         case .ack: body = .ack(try reader.fixed(), try reader.counter())
         case .nack: body = .nack(try reader.fixed(), try reader.counter())
-        case .tell: body = .tell
+        case .tell: body = .gossip
         }
     }
 }
@@ -82,7 +82,7 @@ extension Incarnation {
     }
 }
 
-extension Rumour {
+extension GossipUpdate {
     func encode(into writer: inout ByteWriter) {
         writer.counter(member)
         writer.byte(state.rawValue)

@@ -3,40 +3,40 @@ public import Primitives
 /// The settings of ``Membership``. This target's documentation explains the defaults.
 public struct MembershipOptions: Sendable, Equatable {
     /// The protocol period. One probe starts in each (SWIM's T').
-    public var period = Instant.Span.seconds(1)
+    public var period = Instant.TimeAmount.seconds(1)
     /// How long to wait for a direct ack before probing indirectly.
-    public var probeTimeout = Instant.Span.milliseconds(500)
+    public var probeTimeout = Instant.TimeAmount.milliseconds(500)
     /// The number of helpers for an indirect probe (SWIM's k).
     public var helpers = 3
     /// The minimum suspicion timeout, in periods, before scaling by log2 of the cluster size (SWIM, section
     /// 4.2; Lifeguard's alpha).
     public var suspicionPeriods = 1.0
     /// The ratio of the maximum to the minimum suspicion timeout (Lifeguard's beta).
-    public var suspicionStretch = 3.0
+    public var suspicionMaxMultiplier = 3.0
     /// The number of confirmations that reduce the suspicion timeout to its minimum (Lifeguard's K).
     public var confirmations = 2
     /// The number of pings sent to a suspect during the last probe timeout before it is declared dead.
-    public var lastCalls = 4
+    public var finalPings = 4
     /// How often an update is retransmitted, before scaling by log2 of the cluster size (SWIM's lambda).
-    public var transmissions = 3
+    public var retransmitMultiplier = 3
     /// The number of periods between probes of a dead member.
     public var deadProbeEvery = 4
     /// The maximum local health score (Lifeguard's S). Timeouts grow by a factor of up to 1 plus this value.
-    public var worstHealth = 8
+    public var maxHealthScore = 8
     /// A wake-up that is later than this counts as a pause.
-    public var pauseAfter = Instant.Span.milliseconds(250)
+    public var pauseThreshold = Instant.TimeAmount.milliseconds(250)
     /// How long a node keeps reporting its last pause to its peers.
-    public var pauseTold = Instant.Span.seconds(60)
+    public var pauseReportDuration = Instant.TimeAmount.seconds(60)
 
     /// Creates the default options.
     public init() {}
 
     /// The maximum number of members, excluding this node.
-    public static let mostMembers = 1_024
+    public static let maxMembers = 1_024
     /// The maximum payload size, in bytes.
-    public static let longestPayload = 1_200
+    public static let maxPayloadBytes = 1_200
     /// The maximum number of indirect probes in flight on behalf of other nodes.
-    public static let mostHelped = 64
+    public static let maxIndirectProbes = 64
     /// The maximum number of confirming nodes that are remembered per suspicion, for display.
-    public static let mostConfirmers = 16
+    public static let maxConfirmers = 16
 }

@@ -11,15 +11,15 @@ public struct MembershipCounters: Equatable, Sendable {
     /// Acks that matched no outstanding probe.
     public var lateAcks: UInt64 = 0
     /// Pings answered, indirect probes performed for peers, and ping requests rejected because of the limit.
-    public var pings: UInt64 = 0, helps: UInt64 = 0, helpsRefused: UInt64 = 0
+    public var pings: UInt64 = 0, pingRequestsServed: UInt64 = 0, pingRequestsRejected: UInt64 = 0
     /// Pings sent to suspects shortly before their suspicion timed out.
-    public var lastCalls: UInt64 = 0
+    public var finalPings: UInt64 = 0
     /// Members that became suspect, and suspicions that the member refuted.
     public var suspicions: UInt64 = 0, suspicionsRefuted: UInt64 = 0
     /// Members declared dead, and those whose same process later turned out to be alive.
     public var deaths: UInt64 = 0, deathsRefuted: UInt64 = 0
     /// The number of times that this node refuted being suspect or dead.
-    public var objections: UInt64 = 0
+    public var selfRefutations: UInt64 = 0
     /// The number of pauses that this node detected in itself.
     public var pauses: UInt64 = 0
     /// Datagrams sent, and payload bytes sent and received.
@@ -29,7 +29,7 @@ public struct MembershipCounters: Equatable, Sendable {
 }
 
 /// How a member can be reached, according to the latest probes.
-public enum Reach: String, Sendable {
+public enum Reachability: String, Sendable {
     /// The member has not been probed yet.
     case unknown
     /// The member acks direct probes.
@@ -73,19 +73,19 @@ public struct MemberView: Sendable {
     /// ``MembershipOptions/maxConfirmers``.
     public var suspectedBy: [NodeID]
     /// When the last direct message arrived, and when the last indirect ack arrived.
-    public var heard: Instant?, heardThrough: Instant?
+    public var lastHeard: Instant?, lastIndirectAck: Instant?
     /// The round-trip time of the last acked probe, and its moving average with weight 1/8.
-    public var roundTrip: Instant.Span?, smoothedRoundTrip: Instant.Span?
+    public var roundTrip: Instant.TimeAmount?, smoothedRoundTrip: Instant.TimeAmount?
     /// The suspicion level of the phi accrual detector, or nil if there are too few samples.
     public var phi: Double?
     /// The classification of ``phi``.
     public var verdict: PhiDetector.Verdict
     /// How the member can be reached.
-    public var reach: Reach
+    public var reachability: Reachability
     /// The number of consecutive probes without a direct ack.
     public var missed: Int
     /// The length of the member's last pause, if it reported one within about the last minute.
-    public var paused: Instant.Span?
+    public var paused: Instant.TimeAmount?
     /// The member's local health score, where 0 is healthy.
     public var health: Int
     /// A summary of the member's condition.
@@ -95,14 +95,14 @@ public struct MemberView: Sendable {
 /// One node's view of all members, for display.
 public struct MembershipView: Sendable {
     /// The node whose view this is.
-    public var own: NodeID
+    public var localID: NodeID
     /// That node's incarnation.
     public var incarnation: Incarnation
     /// That node's local health score (Lifeguard), where 0 is healthy. Timeouts grow by a factor of 1 plus
     /// the score.
     public var health: Int
     /// That node's last pause, and when it ended.
-    public var lastPause: (length: Instant.Span, ended: Instant)?
+    public var lastPause: (length: Instant.TimeAmount, ended: Instant)?
     /// The other members, ordered by ID.
     public var members: [MemberView]
 }
@@ -111,50 +111,51 @@ extension Membership {
     /// Returns this node's view of all members and its own local health.
     public func view(at now: Instant) -> MembershipView {
         MembershipView(
-            own: own, incarnation: incarnation, health: health.score, lastPause: lastPause,
+            localID: localID, incarnation: incarnation, health: health.score, lastPause: lastPause,
             members: members.map { view(of: $0, at: now) })
     }
 
     /// Returns a member's state, or nil if the node is not a member.
-    public func state(of member: NodeID) -> MemberState? { place(of: member).map { members[$0].state } }
+    public func state(of member: NodeID) -> MemberState? { index(of: member).map { members[$0].state } }
 
     private func view(of member: Member, at now: Instant) -> MemberView {
-        let reach: Reach =
+        let reachability: Reachability =
             switch member.missed {
             case nil: .unknown
             case 0: .direct
-            case .some: member.reachedThrough ? .indirect : .none
+            case .some: member.reachedIndirectly ? .indirect : .none
             }
-        var paused: Instant.Span?
-        if let told = member.paused, now - told.told < options.pauseTold {
-            paused = .milliseconds(Int(clamping: told.milliseconds))
+        var paused: Instant.TimeAmount?
+        if let report = member.paused, now - report.told < options.pauseReportDuration {
+            paused = .milliseconds(Int(clamping: report.milliseconds))
         }
         return MemberView(
             id: member.id, state: member.state, incarnation: member.incarnation, since: member.since,
-            suspectedBy: member.state == .alive ? [] : member.confirmers, heard: member.heard,
-            heardThrough: member.heardThrough, roundTrip: member.roundTrip,
+            suspectedBy: member.state == .alive ? [] : member.confirmers, lastHeard: member.lastHeard,
+            lastIndirectAck: member.lastIndirectAck, roundTrip: member.roundTrip,
             smoothedRoundTrip: member.smoothed, phi: member.phi.phi(at: now),
-            verdict: member.phi.verdict(at: now), reach: reach, missed: member.missed ?? 0, paused: paused,
-            health: Int(member.health), diagnosis: diagnosis(of: member, reach, paused, at: now))
+            verdict: member.phi.verdict(at: now), reachability: reachability, missed: member.missed ?? 0,
+            paused: paused,
+            health: Int(member.health), diagnosis: diagnosis(of: member, reachability, paused, at: now))
     }
 
     private func diagnosis(
-        of member: Member, _ reach: Reach, _ paused: Instant.Span?, at now: Instant
+        of member: Member, _ reachability: Reachability, _ paused: Instant.TimeAmount?, at now: Instant
     ) -> Diagnosis {
         if member.state == .left { return .left }
         // The member probes this node once every `members.count` periods on average, and at worst half as
         // often.
-        let roundsWithout = options.period * (2 * members.count + 2)
-        let hears = member.heard.map { now - $0 < roundsWithout } ?? false
-        switch reach {
+        let maxSilence = options.period * (2 * members.count + 2)
+        let isHeardRecently = member.lastHeard.map { now - $0 < maxSilence } ?? false
+        switch reachability {
         case _ where member.state == .dead: return .silent
-        case .unknown: return member.heard == nil ? .unknown : .healthy
+        case .unknown: return member.lastHeard == nil ? .unknown : .healthy
         case .direct: return paused == nil ? .healthy : .paused
         case .indirect:
             if member.missed == 1 { return .healthy }
-            guard hears else { return .onewayFrom }
+            guard isHeardRecently else { return .onewayFrom }
             // Only a message received after the first missed ack shows that the inbound direction works.
-            return member.heard ?? .zero > member.missedSince ?? .zero ? .onewayTo : .healthy
+            return member.lastHeard ?? .zero > member.missedSince ?? .zero ? .onewayTo : .healthy
         case .none: return .silent
         }
     }

@@ -25,38 +25,38 @@ public struct PhiDetector: Sendable {
     /// The number of intervals that are kept.
     static let window = 64
     /// The minimum number of intervals needed for an estimate.
-    static let fewest = 4
+    static let minSamples = 4
     /// The minimum standard deviation in seconds, so that a perfectly regular peer may still be slightly
     /// late.
-    static let least = 0.1
+    static let minDeviation = 0.1
 
     private var last: Instant?
-    private var gaps: [Double] = []
-    private var place = 0
+    private var intervals: [Double] = []
+    private var nextIndex = 0
 
     /// Creates a detector without samples.
     public init() {}
 
     /// Records the arrival of a message.
-    public mutating func hear(at now: Instant) {
+    public mutating func recordArrival(at now: Instant) {
         defer { last = max(now, last ?? now) }
         guard let last, last < now else { return }
-        let gap = Double((now - last).nanoseconds) / 1e9
-        if gaps.count < Self.window {
-            gaps.append(gap)
+        let interval = Double((now - last).nanoseconds) / 1e9
+        if intervals.count < Self.window {
+            intervals.append(interval)
         } else {
-            gaps[place] = gap
-            place = (place + 1) % Self.window
+            intervals[nextIndex] = interval
+            nextIndex = (nextIndex + 1) % Self.window
         }
     }
 
     /// Returns the current suspicion level, which is at least 0, or nil if there are too few samples.
     public func phi(at now: Instant) -> Double? {
-        guard let last, gaps.count >= Self.fewest else { return nil }
-        let mean = gaps.reduce(0, +) / Double(gaps.count)
-        let variance = gaps.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / Double(gaps.count)
+        guard let last, intervals.count >= Self.minSamples else { return nil }
+        let mean = intervals.reduce(0, +) / Double(intervals.count)
+        let variance = intervals.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / Double(intervals.count)
         // Use at least a fifth of the mean, because a short run of equal intervals understates the variance.
-        let deviation = max(Self.least, mean / 5, variance.squareRoot())
+        let deviation = max(Self.minDeviation, mean / 5, variance.squareRoot())
         let y = (Double((now - last).nanoseconds) / 1e9 - mean) / deviation
         // The normal distribution's tail by the logistic approximation, as in Akka's detector: 1 / (1 + e^x).
         let x = y * (1.5976 + 0.070566 * y * y)

@@ -16,7 +16,7 @@ struct EventStream: Hashable, Comparable, Sendable {
 /// The sequence numbers seen from one process, as sorted, non-adjacent ranges.
 struct SeenCounters: Equatable, Sendable {
     /// The maximum number of ranges. Beyond it, the lowest gap is treated as seen.
-    static let most = 64
+    static let maxRanges = 64
 
     private(set) var ranges: [ClosedRange<UInt64>] = []
 
@@ -25,21 +25,21 @@ struct SeenCounters: Equatable, Sendable {
     /// Adds a counter that is not yet in the set. Returns the number of other counters that are now treated
     /// as seen because their gap was closed.
     mutating func insert(_ counter: UInt64) -> UInt64 {
-        let place = ranges.firstIndex { $0.lowerBound > counter } ?? ranges.count
-        ranges.insert(counter...counter, at: place)
-        join(place)
-        if place > 0 { join(place - 1) }
-        guard ranges.count > Self.most else { return 0 }
+        let index = ranges.firstIndex { $0.lowerBound > counter } ?? ranges.count
+        ranges.insert(counter...counter, at: index)
+        mergeWithNext(index)
+        if index > 0 { mergeWithNext(index - 1) }
+        guard ranges.count > Self.maxRanges else { return 0 }
         let gap = ranges[1].lowerBound - ranges[0].upperBound - 1
         ranges[0...1] = [ranges[0].lowerBound...ranges[1].upperBound]
         return gap
     }
 
-    private mutating func join(_ place: Int) {
-        guard place + 1 < ranges.count, ranges[place].upperBound + 1 == ranges[place + 1].lowerBound else {
+    private mutating func mergeWithNext(_ index: Int) {
+        guard index + 1 < ranges.count, ranges[index].upperBound + 1 == ranges[index + 1].lowerBound else {
             return
         }
-        ranges[place...(place + 1)] = [ranges[place].lowerBound...ranges[place + 1].upperBound]
+        ranges[index...(index + 1)] = [ranges[index].lowerBound...ranges[index + 1].upperBound]
     }
 
     /// Writes the number of ranges, then each range's distance from the previous one and its length minus
@@ -58,13 +58,14 @@ struct SeenCounters: Equatable, Sendable {
 
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let count = try reader.count()
-        guard count <= Self.most else { throw .malformed }
+        guard count <= Self.maxRanges else { throw .malformed }
         var end: UInt64 = 0
-        for place in 0..<count {
-            let (lower, over) = end.addingReportingOverflow(try reader.varint())
-            let (upper, beyond) = lower.addingReportingOverflow(try reader.varint())
+        for index in 0..<count {
+            let (lower, lowerOverflowed) = end.addingReportingOverflow(try reader.varint())
+            let (upper, upperOverflowed) = lower.addingReportingOverflow(try reader.varint())
             // Adjacent ranges are invalid, because they would have been merged.
-            guard !over, !beyond, upper < .max, lower > 0, place == 0 || lower > end + 1 else {
+            guard !lowerOverflowed, !upperOverflowed, upper < .max, lower > 0, index == 0 || lower > end + 1
+            else {
                 throw .malformed
             }
             ranges.append(lower...upper)

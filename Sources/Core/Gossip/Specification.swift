@@ -70,13 +70,13 @@ extension TransitionCause {
     public var kind: Kind {
         switch self {
         case .probeFailed: .probeFailed
-        case .rumour: .rumour
+        case .gossip: .rumour
         case .refuted: .refuted
-        case .ownWord: .ownWord
+        case .selfReported: .ownWord
         case .suspicionExpired: .suspicionExpired
         case .restarted: .restarted
-        case .objected: .objected
-        case .told: .told
+        case .selfRefuted: .objected
+        case .leaveRequested: .told
         }
     }
 }

@@ -7,68 +7,70 @@ struct Suspicion: Sendable {
     /// The nodes that found the member unreachable, in the order of their reports.
     private(set) var confirmers: [NodeID]
     private var start: Instant
-    private let shortest, longest: Instant.Span
+    private let minTimeout, maxTimeout: Instant.TimeAmount
     /// The number of pings still to be sent to the member before it is declared dead.
-    private var calls: Int
+    private var remainingPings: Int
     /// The interval between those pings.
-    private let callPeriod: Instant.Span
+    private let pingInterval: Instant.TimeAmount
     /// The number of confirmations, after the first report, that reduce the timeout to its minimum.
-    private let needed: Int
+    private let expectedConfirmations: Int
 
     init(of member: NodeID, by first: NodeID, members: Int, options: MembershipOptions, at now: Instant) {
         self.member = member
         confirmers = [first]
         start = now
-        calls = options.lastCalls
-        callPeriod = Instant.Span(
-            nanoseconds: options.probeTimeout.nanoseconds / Int64(max(1, options.lastCalls)))
+        remainingPings = options.finalPings
+        pingInterval = Instant.TimeAmount(
+            nanoseconds: options.probeTimeout.nanoseconds / Int64(max(1, options.finalPings)))
         // A small cluster has too few nodes to confirm a suspicion (memberlist does the same).
-        needed = members - 2 < options.confirmations ? 0 : options.confirmations
+        expectedConfirmations = members - 2 < options.confirmations ? 0 : options.confirmations
         let scale = max(1, binaryLogarithm(Double(max(2, members))))
-        shortest = options.period * (options.suspicionPeriods * scale)
-        longest = shortest * max(1, options.suspicionStretch)
+        minTimeout = options.period * (options.suspicionPeriods * scale)
+        maxTimeout = minTimeout * max(1, options.suspicionMaxMultiplier)
     }
 
     /// The number of confirmations that count towards shortening the timeout.
-    private var counted: Int { min(confirmers.count - 1, needed) }
+    private var countedConfirmations: Int { min(confirmers.count - 1, expectedConfirmations) }
 
     /// When the suspicion times out.
     var deadline: Instant {
-        guard needed > 0 else { return start + shortest }
-        let share = naturalLogarithm(Double(counted + 1)) / naturalLogarithm(Double(needed + 1))
-        return start + longest - (longest - shortest) * share
+        guard expectedConfirmations > 0 else { return start + minTimeout }
+        let fraction =
+            naturalLogarithm(Double(countedConfirmations + 1))
+            / naturalLogarithm(Double(expectedConfirmations + 1))
+        return start + maxTimeout - (maxTimeout - minTimeout) * fraction
     }
 
     /// When the next ping is due.
-    var nextCall: Instant { calls == 0 ? .never : deadline - callPeriod * Double(calls) }
+    var nextPing: Instant { remainingPings == 0 ? .never : deadline - pingInterval * Double(remainingPings) }
 
     /// Records a ping. Other overdue pings are skipped.
-    mutating func noteCall(at now: Instant) {
-        repeat { calls -= 1 } while nextCall <= now
+    mutating func recordPing(at now: Instant) {
+        repeat { remainingPings -= 1 } while nextPing <= now
     }
 
     /// Records a confirmation. Returns true if it is new and shortens the timeout, in which case it should be
     /// gossiped.
     mutating func confirm(by node: NodeID) -> Bool {
-        guard !confirmers.contains(node), confirmers.count < MembershipOptions.mostConfirmers else {
+        guard !confirmers.contains(node), confirmers.count < MembershipOptions.maxConfirmers else {
             return false
         }
         confirmers.append(node)
-        return confirmers.count - 1 <= needed
+        return confirmers.count - 1 <= expectedConfirmations
     }
 
     /// Extends the timeout by the length of this node's own pause.
-    mutating func postpone(by span: Instant.Span) { start = start + span }
+    mutating func postpone(by span: Instant.TimeAmount) { start = start + span }
 }
 
 extension Instant {
-    static func - (a: Instant, span: Span) -> Instant {
+    static func - (a: Instant, span: TimeAmount) -> Instant {
         Instant(nanoseconds: a.nanoseconds - span.nanoseconds)
     }
 }
 
-extension Instant.Span {
-    static func * (a: Instant.Span, factor: Double) -> Instant.Span {
-        Instant.Span(nanoseconds: Int64((Double(a.nanoseconds) * factor).rounded()))
+extension Instant.TimeAmount {
+    static func * (a: Instant.TimeAmount, factor: Double) -> Instant.TimeAmount {
+        Instant.TimeAmount(nanoseconds: Int64((Double(a.nanoseconds) * factor).rounded()))
     }
 }

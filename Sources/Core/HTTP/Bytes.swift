@@ -41,7 +41,7 @@ func appendDecimal(_ number: some FixedWidthInteger, to output: inout [UInt8]) {
         digits[start] = 48 + UInt8(remainder)
         rest = quotient
     } while rest > 0
-    for place in start..<20 { output.append(digits[place]) }
+    for index in start..<20 { output.append(digits[index]) }
 }
 
 /// Appends a number in lower-case hexadecimal.

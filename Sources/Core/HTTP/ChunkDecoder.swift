@@ -15,39 +15,39 @@ struct ChunkDecoder: Sendable {
     /// Decodes the input from `offset`, advances `offset` past the consumed bytes, and appends the data to
     /// `body`, up to `limit` bytes in total. Returns true when the body is complete.
     mutating func advance(
-        _ input: [UInt8], from place: inout Int, into body: inout [UInt8], limit: Int, _ limits: Limits
+        _ input: [UInt8], from offset: inout Int, into body: inout [UInt8], limit: Int, _ limits: Limits
     ) throws(ProtocolError) -> Bool {
-        while place < input.count {
+        while offset < input.count {
             switch state {
             case .size:
                 guard
                     let line = try ChunkDecoder.line(
-                        input, at: place, limit: limits.chunkLine, .bad("a chunk size line is too long"))
+                        input, at: offset, limit: limits.chunkLine, .bad("a chunk size line is too long"))
                 else { return false }
                 let size = try self.size(input.span, line, limits)
-                place = line.upperBound + 2
+                offset = line.upperBound + 2
                 if size > limit - body.count { throw ProtocolError(.contentTooLarge, "the body is too long") }
                 state = size == 0 ? .trailers : .data(left: size)
             case .data(let left):
-                let count = min(left, input.count - place)
-                body.append(contentsOf: input[place..<place + count])
-                place += count
+                let count = min(left, input.count - offset)
+                body.append(contentsOf: input[offset..<offset + count])
+                offset += count
                 state = count == left ? .dataEnd : .data(left: left - count)
             case .dataEnd:
-                guard input[place] == 13 else { throw ChunkDecoder.badEnd }
-                guard place + 1 < input.count else { return false }
-                guard input[place + 1] == 10 else { throw ChunkDecoder.badEnd }
-                place += 2
+                guard input[offset] == 13 else { throw ChunkDecoder.badEnd }
+                guard offset + 1 < input.count else { return false }
+                guard input[offset + 1] == 10 else { throw ChunkDecoder.badEnd }
+                offset += 2
                 state = .size
             case .trailers:
                 guard
                     let line = try ChunkDecoder.line(
-                        input, at: place, limit: max(0, limits.trailers - trailerBytes),
+                        input, at: offset, limit: max(0, limits.trailers - trailerBytes),
                         ProtocolError(.fieldsTooLarge, "the trailers are too long"))
                 else { return false }
-                place = line.upperBound + 2
+                offset = line.upperBound + 2
                 if line.isEmpty { return true }
-                try check(input.span, trailer: line)
+                try validate(input.span, trailer: line)
                 trailerBytes += line.count + 2
             }
         }
@@ -71,30 +71,30 @@ struct ChunkDecoder: Sendable {
         _ bytes: Span<UInt8>, _ line: Range<Int>, _ limits: Limits
     ) throws(ProtocolError) -> Int {
         var size = 0
-        var place = line.lowerBound
-        while place < line.upperBound, let digit = hexValue(bytes[place]) {
-            guard place - line.lowerBound < 16, size <= Int.max >> 4 else {
+        var offset = line.lowerBound
+        while offset < line.upperBound, let digit = hexValue(bytes[offset]) {
+            guard offset - line.lowerBound < 16, size <= Int.max >> 4 else {
                 throw .bad("a chunk's size is out of range")
             }
             size = size << 4 | Int(digit)
-            place += 1
+            offset += 1
         }
-        guard place > line.lowerBound, place == line.upperBound || bytes[place] == UInt8(ascii: ";") else {
+        guard offset > line.lowerBound, offset == line.upperBound || bytes[offset] == UInt8(ascii: ";") else {
             throw .bad("a chunk's size is malformed")
         }
-        extensionBytes += line.upperBound - place
+        extensionBytes += line.upperBound - offset
         guard extensionBytes <= limits.chunkExtensions else {
             throw .bad("the chunk extensions are too long")
         }
-        for index in place..<line.upperBound where !isValueByte(bytes[index]) {
+        for index in offset..<line.upperBound where !isValueByte(bytes[index]) {
             throw .bad("a chunk extension has a control character")
         }
         return size
     }
 
-    private func check(_ bytes: Span<UInt8>, trailer line: Range<Int>) throws(ProtocolError) {
+    private func validate(_ bytes: Span<UInt8>, trailer line: Range<Int>) throws(ProtocolError) {
         let colon = try HeadParser.fieldName(bytes, line)
-        for place in colon..<line.upperBound where !isValueByte(bytes[place]) {
+        for offset in colon..<line.upperBound where !isValueByte(bytes[offset]) {
             throw .bad("a trailer has a control character")
         }
     }

@@ -26,7 +26,7 @@ public struct Connection: Sendable {
         /// Can become: responding (passed to the handler).
         case ready
         /// Can become: head (response complete), streaming, ended.
-        case answering
+        case responding
         /// Can become: head (stream complete), ended.
         case streaming
         /// No more requests. The connection only flushes, lingers and closes.
@@ -36,7 +36,7 @@ public struct Connection: Sendable {
     let limits: Limits
     private var admission: Admission?
     var phase = Phase.head
-    private let inPlace = KeptInPlace()
+    private let addressOnly = AddressOnlyMarker()
 
     // Input. Unread bytes start at `cursor`.
     private var input: [UInt8] = []
@@ -70,18 +70,18 @@ public struct Connection: Sendable {
     private var lingerDeadline = Instant.never
     private var lingered = 0
     private var hasShutDown = false
-    private var isFinishing = false
+    private var isDraining = false
     private var isAbandoned = false
 
     /// Whether the client has closed its sending side.
     public private(set) var peerHasEnded = false
 
     /// Creates a newly accepted connection. `admission` checks every request that declares a body.
-    public init(limits: Limits = Limits(), at moment: Moment, admission: Admission? = nil) {
+    public init(limits: Limits = Limits(), at context: TickContext, admission: Admission? = nil) {
         self.limits = limits
         self.admission = admission
-        outputProgress = moment.now
-        headDeadline = moment.now + limits.headTimeout
+        outputProgress = context.now
+        headDeadline = context.now + limits.headTimeout
     }
 
     /// Replaces the admission check for requests that declare a body.
@@ -92,25 +92,25 @@ public struct Connection: Sendable {
 
 extension Connection {
     /// Handles bytes read from the socket.
-    public mutating func received(_ bytes: UnsafeRawBufferPointer, at moment: Moment) {
+    public mutating func received(_ bytes: UnsafeRawBufferPointer, at context: TickContext) {
         guard accepts(bytes.count) else { return }
         unsafe input.append(contentsOf: bytes)
-        advance(at: moment, fresh: true)
+        advance(at: context, fresh: true)
     }
 
     /// Handles bytes read from the socket.
-    public mutating func received(_ bytes: [UInt8], at moment: Moment) {
+    public mutating func received(_ bytes: [UInt8], at context: TickContext) {
         guard accepts(bytes.count) else { return }
         input.append(contentsOf: bytes)
-        advance(at: moment, fresh: true)
+        advance(at: context, fresh: true)
     }
 
     /// Handles a half-close by the client. Complete requests still get responses, but an open-ended stream
     /// ends.
-    public mutating func receivedEnd(at moment: Moment) {
+    public mutating func receivedEnd(at context: TickContext) {
         guard !peerHasEnded else { return }
         peerHasEnded = true
-        if phase != .streaming { advance(at: moment, fresh: false) } else if !isFinite { abandon() }
+        if phase != .streaming { advance(at: context, fresh: false) } else if !isFinite { abandon() }
     }
 
     /// Whether the driver should read. False while too much input or output is buffered, and after the end of
@@ -121,7 +121,7 @@ extension Connection {
         case .ended: return hasShutDown
         case .length, .chunks: return true
         case .head where outputCount <= limits.outputBuffer: return true
-        case .head, .ready, .answering, .streaming: return input.count - cursor < limits.inputBuffer
+        case .head, .ready, .responding, .streaming: return input.count - cursor < limits.inputBuffer
         }
     }
 
@@ -141,31 +141,31 @@ extension Connection {
     }
 
     /// Parses as much input as possible. `fresh` is whether new bytes have arrived.
-    private mutating func advance(at moment: Moment, fresh: Bool) {
-        if fresh { bodyProgress = moment.now }
+    private mutating func advance(at context: TickContext, fresh: Bool) {
+        if fresh { bodyProgress = context.now }
         do throws(ProtocolError) {
-            while try step(at: moment) {}
+            while try step(at: context) {}
         } catch {
-            refuse(error.response, at: moment)
+            reject(error.response, at: context)
         }
         if cursor == input.count, cursor > 0 {
             input.removeAll(keepingCapacity: input.capacity <= 4096)
             cursor = 0
         }
-        if peerHasEnded, phase != .ready, !isAnswering, outputCount <= limits.outputBuffer { end() }
+        if peerHasEnded, phase != .ready, !isResponding, outputCount <= limits.outputBuffer { end() }
     }
 
     /// Parses one part of a request. Returns false if more input or a response is needed first.
-    private mutating func step(at moment: Moment) throws(ProtocolError) -> Bool {
+    private mutating func step(at context: TickContext) throws(ProtocolError) -> Bool {
         switch phase {
         case .head:
             guard cursor < input.count, outputCount <= limits.outputBuffer else { return false }
             if !headBegan {
                 headBegan = true
-                if !isFirst { headDeadline = moment.now + limits.headTimeout }
+                if !isFirst { headDeadline = context.now + limits.headTimeout }
             }
             guard try parser.advance(input, from: cursor, limits) else { return false }
-            try beginBody(at: moment)
+            try beginBody(at: context)
         case .length(let left):
             guard cursor < input.count else { return false }
             let count = min(left, input.count - cursor)
@@ -177,12 +177,12 @@ extension Connection {
             let isComplete = try chunks.advance(input, from: &cursor, into: &body, limit: bodyLimit, limits)
             guard isComplete else { return false }
             completeBody()
-        case .ready, .answering, .streaming, .ended: return false
+        case .ready, .responding, .streaming, .ended: return false
         }
         return true
     }
 
-    private mutating func beginBody(at moment: Moment) throws(ProtocolError) {
+    private mutating func beginBody(at context: TickContext) throws(ProtocolError) {
         let request = parser.makeRequest(from: input, at: cursor)
         cursor += parser.end
         method = request.method
@@ -197,17 +197,17 @@ extension Connection {
         if case .length(let length) = parser.framing, length > bodyLimit {
             throw ProtocolError(.contentTooLarge, "the body is too long")
         }
-        if let refusal = admission?(request) {
-            refuse(refusal, at: moment)
+        if let rejection = admission?(request) {
+            reject(rejection, at: context)
             return
         }
         if parser.expectsContinue {
-            willOutput(at: moment)
+            willOutput(at: context)
             append("HTTP/1.1 100 Continue\r\n\r\n", to: &outgoing)
         }
         pending = request
-        bodyBegan = moment.now
-        bodyProgress = moment.now
+        bodyBegan = context.now
+        bodyProgress = context.now
         bodyReceived = input.count - cursor
         if case .length(let length) = parser.framing {
             // Cap the reservation, so that a client can't allocate much memory just by declaring a length.
@@ -220,16 +220,16 @@ extension Connection {
     }
 
     /// The request whose body is still being received, without the body.
-    public var arriving: Request? { body.isEmpty ? nil : pending }
+    public var partialRequest: Request? { body.isEmpty ? nil : pending }
 
     /// The number of body bytes received so far.
-    public var arrivingBytes: Int { body.count }
+    public var partialBodyBytes: Int { body.count }
 
     /// Rejects the request whose body is still being received, and ends the connection.
-    public mutating func refuseArriving(_ response: Response, at moment: Moment) {
+    public mutating func rejectPartialRequest(_ response: Response, at context: TickContext) {
         guard !body.isEmpty else { return }
         (pending, body) = (nil, [])
-        refuse(response, at: moment)
+        reject(response, at: context)
     }
 
     private mutating func completeBody() {
@@ -239,12 +239,12 @@ extension Connection {
     }
 
     /// Responds without involving the handler, and ends the connection.
-    private mutating func refuse(_ response: Response, at moment: Moment) {
+    private mutating func reject(_ response: Response, at context: TickContext) {
         var response = response
         response.closes = true
         if !parser.hasRequestLine { (method, minorVersion) = (.get, 1) } else { method = parser.method }
-        phase = .answering
-        respond(response, at: moment)
+        phase = .responding
+        respond(response, at: context)
     }
 }
 
@@ -254,32 +254,32 @@ extension Connection {
     /// Returns the next request, once, if it is complete and the previous response has been sent.
     public mutating func nextRequest() -> Request? {
         guard phase == .ready, !isAbandoned else { return nil }
-        phase = .answering
+        phase = .responding
         return pending.take()
     }
 
     /// Whether a request was returned and its response is not complete.
-    public var isAnswering: Bool { phase == .answering || phase == .streaming }
+    public var isResponding: Bool { phase == .responding || phase == .streaming }
 
     /// Whether the current response is a stream.
     public var isStreaming: Bool { phase == .streaming }
 
     /// Starts a graceful shutdown: at most one more response is sent, with `Connection: close`, for the
     /// current request or one in transit. An idle connection ends after ``Limits/drainIdle`` of inactivity.
-    public mutating func finish(at moment: Moment) {
-        guard !isFinishing else { return }
-        isFinishing = true
+    public mutating func drain(at context: TickContext) {
+        guard !isDraining else { return }
+        isDraining = true
         guard phase == .head, !headBegan else { return }
         let longest = isFirst ? limits.headTimeout : limits.keepAliveIdle
-        let quiet = longest - (headDeadline - moment.now)
-        headDeadline = moment.now + (limits.finishingIdle - quiet)
-        if headDeadline <= moment.now { end() }
+        let idle = longest - (headDeadline - context.now)
+        headDeadline = context.now + (limits.drainIdle - idle)
+        if headDeadline <= context.now { end() }
     }
 
-    var willClose: Bool { !keepsAlive || isFinishing }
+    var willClose: Bool { !keepsAlive || isDraining }
 
     /// Completes the response, then ends the connection or starts on the next request.
-    mutating func answered(closes: Bool, at moment: Moment) {
+    mutating func completeResponse(closes: Bool, at context: TickContext) {
         if closes {
             end()
             return
@@ -288,8 +288,8 @@ extension Connection {
         parser = HeadParser()
         headBegan = false
         isFirst = false
-        headDeadline = moment.now + limits.keepAliveIdle
-        advance(at: moment, fresh: false)
+        headDeadline = context.now + limits.keepAliveIdle
+        advance(at: context, fresh: false)
     }
 
     private mutating func end() {
@@ -333,10 +333,10 @@ extension Connection {
     }
 
     /// Records that the driver has written `count` bytes of ``output``.
-    public mutating func wrote(_ count: Int, at moment: Moment) {
+    public mutating func wrote(_ count: Int, at context: TickContext) {
         precondition(count >= 0 && count <= outputCount, "more bytes were written than were queued")
         guard count > 0 else { return }
-        outputProgress = moment.now
+        outputProgress = context.now
         written += count
         if written == outgoing.count {
             outgoing.removeAll(keepingCapacity: outgoing.capacity <= 8192)
@@ -348,13 +348,13 @@ extension Connection {
         }
         guard phase == .head else { return }
         // A client that is still reading the last response is not idle.
-        if !headBegan, !isFirst, !isFinishing { headDeadline = moment.now + limits.keepAliveIdle }
-        if cursor < input.count || peerHasEnded { advance(at: moment, fresh: false) }
+        if !headBegan, !isFirst, !isDraining { headDeadline = context.now + limits.keepAliveIdle }
+        if cursor < input.count || peerHasEnded { advance(at: context, fresh: false) }
     }
 
     /// Starts the write timeout, unless it is already running. Called before output is added.
-    mutating func willOutput(at moment: Moment) {
-        if outputCount == 0 { outputProgress = moment.now }
+    mutating func willOutput(at context: TickContext) {
+        if outputCount == 0 { outputProgress = context.now }
     }
 }
 
@@ -368,10 +368,10 @@ extension Connection {
     }
 
     /// The driver has shut down the sending side.
-    public mutating func didShutdown(at moment: Moment) {
+    public mutating func didShutdown(at context: TickContext) {
         hasShutDown = true
         lingered = 0
-        lingerDeadline = moment.now + limits.lingerTimeout
+        lingerDeadline = context.now + limits.lingerTimeout
     }
 
     /// Whether the driver should close the socket now.
@@ -389,7 +389,7 @@ extension Connection {
         case .head where outputCount <= limits.outputBuffer: return min(write, headDeadline)
         case .length, .chunks: return min(write, bodyDeadline)
         case .ended: return min(write, lingerDeadline)
-        case .head, .ready, .answering, .streaming: return write
+        case .head, .ready, .responding, .streaming: return write
         }
     }
 
@@ -397,24 +397,24 @@ extension Connection {
         let idle = bodyProgress + limits.bodyIdle
         guard limits.bodyRate > 0 else { return idle }
         let (milliseconds, overflow) = bodyReceived.multipliedReportingOverflow(by: 1000)
-        let allowed = Instant.Span.milliseconds(overflow ? .max : milliseconds / limits.bodyRate)
+        let allowed = Instant.TimeAmount.milliseconds(overflow ? .max : milliseconds / limits.bodyRate)
         return min(idle, bodyBegan + limits.bodyIdle + allowed)
     }
 
     /// Handles a timeout. Call it at or after ``deadline``.
-    public mutating func expire(at moment: Moment) {
-        guard moment.now >= deadline, deadline != .never else { return }
-        if outputCount > 0, moment.now >= outputProgress + limits.writeTimeout {
+    public mutating func expire(at context: TickContext) {
+        guard context.now >= deadline, deadline != .never else { return }
+        if outputCount > 0, context.now >= outputProgress + limits.writeTimeout {
             abandon()
             return
         }
         switch phase {
         case .head where headBegan, .length, .chunks:
-            refuse(ProtocolError(.requestTimeout, "the request did not arrive in time").response, at: moment)
+            reject(ProtocolError(.requestTimeout, "the request did not arrive in time").response, at: context)
         // The client may not have read the last response yet, and another request may be in transit.
-        case .head where isFinishing: end()
+        case .head where isDraining: end()
         case .head, .ended: abandon()
-        case .ready, .answering, .streaming: break
+        case .ready, .responding, .streaming: break
         }
     }
 }

@@ -14,9 +14,9 @@ func isValueByte(_ byte: UInt8) -> Bool { byte >= 0x20 && byte != 0x7f || byte =
 /// Whether all bytes are valid in a field value.
 func areValueBytes(_ bytes: Span<UInt8>) -> Bool {
     // No early exit, so that the loop is vectorized: bearer tokens are long.
-    var faults: UInt8 = 0
-    for place in bytes.indices { faults |= isValueByte(bytes[place]) ? 0 : 1 }
-    return faults == 0
+    var invalid: UInt8 = 0
+    for offset in bytes.indices { invalid |= isValueByte(bytes[offset]) ? 0 : 1 }
+    return invalid == 0
 }
 
 /// Whether a byte is white space within a line.
@@ -25,8 +25,8 @@ func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
 /// Whether `range` of `bytes` equals `word`, ignoring case. `word` must be lowercase.
 func equals(_ bytes: Span<UInt8>, _ range: Range<Int>, _ word: StaticString) -> Bool {
     guard range.count == word.utf8CodeUnitCount else { return false }
-    for place in 0..<range.count
-    where unsafe lowerCase(bytes[range.lowerBound + place]) != word.utf8Start[place] {
+    for offset in 0..<range.count
+    where unsafe lowerCase(bytes[range.lowerBound + offset]) != word.utf8Start[offset] {
         return false
     }
     return true
@@ -43,9 +43,9 @@ func trimmed(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Range<Int> {
 /// Calls `body` with each element of a comma-separated list, trimmed, empty ones included.
 func forEachElement(_ bytes: Span<UInt8>, _ range: Range<Int>, _ body: (Range<Int>) -> Void) {
     var start = range.lowerBound
-    for place in range where bytes[place] == UInt8(ascii: ",") {
-        body(trimmed(bytes, start..<place))
-        start = place + 1
+    for offset in range where bytes[offset] == UInt8(ascii: ",") {
+        body(trimmed(bytes, start..<offset))
+        start = offset + 1
     }
     body(trimmed(bytes, start..<range.upperBound))
 }
@@ -53,20 +53,22 @@ func forEachElement(_ bytes: Span<UInt8>, _ range: Range<Int>, _ body: (Range<In
 /// Whether `range` is empty or `host [":" port]` (RFC 3986, section 3.2) without user information. The RFC
 /// allows commas in names, but they are rejected because they would form a list of hosts.
 func isAuthority(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Bool {
-    var place = range.lowerBound
+    var offset = range.lowerBound
     let end = range.upperBound
-    if place < end, bytes[place] == UInt8(ascii: "[") {
-        place += 1
-        let start = place
-        while place < end, isAddressByte(bytes[place]) { place += 1 }
-        guard place > start, place < end, bytes[place] == UInt8(ascii: "]") else { return false }
-        place += 1
+    if offset < end, bytes[offset] == UInt8(ascii: "[") {
+        offset += 1
+        let start = offset
+        while offset < end, isAddressByte(bytes[offset]) { offset += 1 }
+        guard offset > start, offset < end, bytes[offset] == UInt8(ascii: "]") else { return false }
+        offset += 1
     } else {
-        while place < end, isHostByte(bytes[place]) { place += 1 }
+        while offset < end, isHostByte(bytes[offset]) { offset += 1 }
     }
-    guard place < end else { return true }
-    guard bytes[place] == UInt8(ascii: ":"), end - place <= 6, place > range.lowerBound else { return false }
-    for digit in place + 1..<end where bytes[digit] &- 48 > 9 { return false }
+    guard offset < end else { return true }
+    guard bytes[offset] == UInt8(ascii: ":"), end - offset <= 6, offset > range.lowerBound else {
+        return false
+    }
+    for digit in offset + 1..<end where bytes[digit] &- 48 > 9 { return false }
     return true
 }
 

@@ -29,13 +29,13 @@ struct HeadParser: Sendable {
     private var host: Range<Int>?
     private var transferEncoding: Range<Int>?
     private var contentLength: Int?
-    private var saysClose = false
-    private var saysKeepAlive = false
+    private var hasCloseOption = false
+    private var hasKeepAliveOption = false
     private var expectsOther = false
     private var lines: [Request.FieldLine] = []
 
     /// Whether the connection may be used again (RFC 9112, section 9.3).
-    var keepsAlive: Bool { !saysClose && (minorVersion == 1 || saysKeepAlive) }
+    var keepsAlive: Bool { !hasCloseOption && (minorVersion == 1 || hasKeepAliveOption) }
 
     /// Parses the input available from `start` on. Returns true when the head is complete.
     mutating func advance(_ input: [UInt8], from start: Int, _ limits: Limits) throws(ProtocolError) -> Bool {
@@ -55,12 +55,12 @@ struct HeadParser: Sendable {
                     try complete(bytes)
                     return true
                 }
-                try field(bytes, content, limits)
+                try parseField(bytes, content, limits)
             } else if content.isEmpty {
                 emptyLines += 1
                 if emptyLines > 2 { throw .bad("too many empty lines before the request") }
             } else {
-                try requestLine(bytes, content)
+                try parseRequestLine(bytes, content)
                 hasRequestLine = true
                 fieldsStart = line
             }
@@ -121,20 +121,21 @@ struct HeadParser: Sendable {
 
     // MARK: Request line
 
-    private mutating func requestLine(_ bytes: Span<UInt8>, _ content: Range<Int>) throws(ProtocolError) {
-        var place = content.lowerBound
+    private mutating func parseRequestLine(_ bytes: Span<UInt8>, _ content: Range<Int>) throws(ProtocolError)
+    {
+        var offset = content.lowerBound
         let end = content.upperBound
-        while place < end, isTokenByte(bytes[place]) { place += 1 }
-        let token = content.lowerBound..<place
-        guard !token.isEmpty, place < end, bytes[place] == 32 else { throw HeadParser.badRequestLine }
-        let start = place + 1
-        place = start
-        while place < end, bytes[place] > 32, bytes[place] != 127, bytes[place] != UInt8(ascii: "#") {
-            place += 1
+        while offset < end, isTokenByte(bytes[offset]) { offset += 1 }
+        let token = content.lowerBound..<offset
+        guard !token.isEmpty, offset < end, bytes[offset] == 32 else { throw HeadParser.badRequestLine }
+        let start = offset + 1
+        offset = start
+        while offset < end, bytes[offset] > 32, bytes[offset] != 127, bytes[offset] != UInt8(ascii: "#") {
+            offset += 1
         }
-        let target = start..<place
-        guard !target.isEmpty, place < end, bytes[place] == 32 else { throw HeadParser.badRequestLine }
-        try version(bytes, place + 1..<end)
+        let target = start..<offset
+        guard !target.isEmpty, offset < end, bytes[offset] == 32 else { throw HeadParser.badRequestLine }
+        try parseVersion(bytes, offset + 1..<end)
         guard let method = HeadParser.method(bytes, token) else {
             throw ProtocolError(.notImplemented, "unknown method")
         }
@@ -145,13 +146,13 @@ struct HeadParser: Sendable {
         try self.target(bytes, target)
     }
 
-    private mutating func version(_ bytes: Span<UInt8>, _ range: Range<Int>) throws(ProtocolError) {
+    private mutating func parseVersion(_ bytes: Span<UInt8>, _ range: Range<Int>) throws(ProtocolError) {
         let name: StaticString = "HTTP/"
         let start = range.lowerBound
         guard range.count == 8, bytes[start + 6] == UInt8(ascii: "."), bytes[start + 5] &- 48 < 10,
             bytes[start + 7] &- 48 < 10
         else { throw HeadParser.badRequestLine }
-        for place in 0..<5 where unsafe bytes[start + place] != name.utf8Start[place] {
+        for offset in 0..<5 where unsafe bytes[start + offset] != name.utf8Start[offset] {
             throw HeadParser.badRequestLine
         }
         guard bytes[start + 5] == 49 else {
@@ -164,8 +165,8 @@ struct HeadParser: Sendable {
         func matches(_ method: Method) -> Method? {
             let name = method.name
             guard name.utf8CodeUnitCount == token.count else { return nil }
-            for place in 0..<token.count
-            where unsafe bytes[token.lowerBound + place] != name.utf8Start[place] {
+            for offset in 0..<token.count
+            where unsafe bytes[token.lowerBound + offset] != name.utf8Start[offset] {
                 return nil
             }
             return method
@@ -208,23 +209,23 @@ struct HeadParser: Sendable {
             }
             targetAuthority = authority..<start
         }
-        var place = start
-        while place < end, bytes[place] != UInt8(ascii: "?") {
-            if bytes[place] == UInt8(ascii: "%") {
-                guard end - place > 2, let high = hexValue(bytes[place + 1]),
-                    let low = hexValue(bytes[place + 2]),
+        var offset = start
+        while offset < end, bytes[offset] != UInt8(ascii: "?") {
+            if bytes[offset] == UInt8(ascii: "%") {
+                guard end - offset > 2, let high = hexValue(bytes[offset + 1]),
+                    let low = hexValue(bytes[offset + 2]),
                     high | low != 0
                 else { throw .bad("the path has malformed percent-encoding or encodes NUL") }
             }
-            place += 1
+            offset += 1
         }
-        path = start..<place
-        if place < end { query = place + 1..<end }
+        path = start..<offset
+        if offset < end { query = offset + 1..<end }
     }
 
     // MARK: Fields
 
-    private mutating func field(
+    private mutating func parseField(
         _ bytes: Span<UInt8>, _ content: Range<Int>, _ limits: Limits
     ) throws(ProtocolError) {
         let colon = try HeadParser.fieldName(bytes, content)
@@ -248,10 +249,10 @@ struct HeadParser: Sendable {
             host = value
         case 6 where equals(bytes, name, "expect"):
             if equals(bytes, value, "100-continue") { expectsContinue = true } else { expectsOther = true }
-        case 10 where equals(bytes, name, "connection"): connection(bytes, value)
+        case 10 where equals(bytes, name, "connection"): parseConnection(bytes, value)
         case 14 where equals(bytes, name, "content-length"):
             guard contentLength == nil else { throw .bad("duplicate Content-Length header") }
-            guard let length = HeadParser.number(bytes, value) else {
+            guard let length = HeadParser.parseNumber(bytes, value) else {
                 throw .bad("the Content-Length header is malformed")
             }
             contentLength = length
@@ -273,10 +274,10 @@ struct HeadParser: Sendable {
         return colon
     }
 
-    private static func number(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Int? {
+    private static func parseNumber(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Int? {
         var number = 0
-        for place in range {
-            let digit = bytes[place] &- 48
+        for offset in range {
+            let digit = bytes[offset] &- 48
             guard digit < 10 else { return nil }
             let (product, overflow) = number.multipliedReportingOverflow(by: 10)
             let (sum, carry) = product.addingReportingOverflow(Int(digit))
@@ -286,14 +287,14 @@ struct HeadParser: Sendable {
         return range.isEmpty ? nil : number
     }
 
-    private mutating func connection(_ bytes: Span<UInt8>, _ value: Range<Int>) {
+    private mutating func parseConnection(_ bytes: Span<UInt8>, _ value: Range<Int>) {
         var (close, keepAlive) = (false, false)
         forEachElement(bytes, value) { element in
             if equals(bytes, element, "close") { close = true }
             if equals(bytes, element, "keep-alive") { keepAlive = true }
         }
-        saysClose = saysClose || close
-        saysKeepAlive = saysKeepAlive || keepAlive
+        hasCloseOption = hasCloseOption || close
+        hasKeepAliveOption = hasKeepAliveOption || keepAlive
     }
 
     // MARK: End of the head
@@ -306,7 +307,7 @@ struct HeadParser: Sendable {
                 throw .bad("Content-Length and Transfer-Encoding can't be used together")
             }
             if minorVersion == 0 { throw .bad("HTTP/1.0 does not support Transfer-Encoding") }
-            try check(bytes, coding: coding)
+            try validate(bytes, coding: coding)
             framing = .chunked
         } else if let length = contentLength, length > 0 {
             framing = .length(length)
@@ -320,14 +321,14 @@ struct HeadParser: Sendable {
 
     /// Accepts only `chunked`. A list that ends in it contains an unsupported coding (501). Anything else
     /// makes the body's length ambiguous (400).
-    private func check(_ bytes: Span<UInt8>, coding: Range<Int>) throws(ProtocolError) {
+    private func validate(_ bytes: Span<UInt8>, coding: Range<Int>) throws(ProtocolError) {
         if equals(bytes, coding, "chunked") { return }
         var (isList, chunked, endsChunked) = (true, 0, false)
         forEachElement(bytes, coding) { element in
             endsChunked = equals(bytes, element, "chunked")
             chunked += endsChunked ? 1 : 0
             isList = isList && !element.isEmpty
-            for place in element where !isTokenByte(bytes[place]) { isList = false }
+            for offset in element where !isTokenByte(bytes[offset]) { isList = false }
         }
         guard isList, endsChunked, chunked == 1 else {
             throw .bad("the Transfer-Encoding header is malformed")
@@ -338,17 +339,17 @@ struct HeadParser: Sendable {
 
 /// Returns the offset of the first line feed at or after `start`.
 func firstLineFeed(_ bytes: Span<UInt8>, from start: Int) -> Int? {
-    var place = start
+    var offset = start
     let ones: UInt64 = 0x0101_0101_0101_0101
-    while place + 8 <= bytes.count {
+    while offset + 8 <= bytes.count {
         // Test eight bytes at a time: XOR turns a line feed into zero, and only a zero byte starts a borrow.
-        let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: place, as: UInt64.self) ^ ones * 10
+        let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self) ^ ones * 10
         if (word &- ones) & ~word & (ones << 7) != 0 { break }
-        place += 8
+        offset += 8
     }
-    while place < bytes.count {
-        if bytes[place] == 10 { return place }
-        place += 1
+    while offset < bytes.count {
+        if bytes[offset] == 10 { return offset }
+        offset += 1
     }
     return nil
 }

@@ -18,7 +18,7 @@ public struct Limits: Sendable {
     /// Body limits by raw path prefix (without `/api/v1`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
     /// The maximum total size of the partially received bodies in a server, not counting one of them (503).
-    public var bodies = 256 * 1024 * 1024
+    public var partialBodies = 256 * 1024 * 1024
     /// The maximum length of a chunk size line, including extensions (400).
     public var chunkLine = 256
     /// The maximum total size of a body's chunk extensions (400).
@@ -26,21 +26,21 @@ public struct Limits: Sendable {
     /// The maximum size of a body's trailers (431).
     public var trailers = 4 * 1024
     /// The timeout for receiving a head (408), from its first byte or, on a new connection, from the accept.
-    public var headTimeout = Instant.Span.seconds(10)
+    public var headTimeout = Instant.TimeAmount.seconds(10)
     /// The maximum pause within a body (408).
-    public var bodyIdle = Instant.Span.seconds(30)
+    public var bodyIdle = Instant.TimeAmount.seconds(30)
     /// The minimum body rate in bytes per second, after a grace period of ``bodyIdle`` (408). Zero disables
     /// the check.
     public var bodyRate = 1024
     /// How long a connection may be idle between requests before it is closed silently.
-    public var keepAliveIdle = Instant.Span.seconds(75)
+    public var keepAliveIdle = Instant.TimeAmount.seconds(75)
     /// How long a connection must be idle before it is closed silently during shutdown. Until then a request
     /// may be in transit.
-    public var finishingIdle = Instant.Span.milliseconds(500)
+    public var drainIdle = Instant.TimeAmount.milliseconds(500)
     /// How long the client may accept no queued output before the connection is dropped.
-    public var writeTimeout = Instant.Span.seconds(10)
+    public var writeTimeout = Instant.TimeAmount.seconds(10)
     /// How long a closing connection keeps reading, so that a TCP reset does not discard the response.
-    public var lingerTimeout = Instant.Span.seconds(1)
+    public var lingerTimeout = Instant.TimeAmount.seconds(1)
     /// The maximum number of bytes that a closing connection reads.
     public var lingerBytes = 16 * 1024 * 1024
     /// The amount of queued output above which a stream rejects writes and the next pipelined request is held

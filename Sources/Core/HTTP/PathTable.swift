@@ -14,15 +14,15 @@ struct PathTable: Sendable {
 
     init(_ routes: [(method: Method, pattern: String)]) {
         var patterns: [PathPattern] = []
-        for (place, route) in routes.enumerated() {
+        for (position, route) in routes.enumerated() {
             let index = patterns.firstIndex { $0.text == route.pattern } ?? patterns.count
             if index == patterns.count { patterns.append(PathPattern(route.pattern)) }
-            patterns[index].add(route.method, at: place)
+            patterns[index].add(route.method, at: position)
         }
         // The most specific pattern wins: literals, then single-segment captures, then catch-alls.
         self.patterns = patterns.enumerated().sorted { a, b in
-            (a.element.looseness, -a.element.literal.count, a.offset)
-                < (b.element.looseness, -b.element.literal.count, b.offset)
+            (a.element.generality, -a.element.literal.count, a.offset)
+                < (b.element.generality, -b.element.literal.count, b.offset)
         }.map(\.element)
         allAllowed = PathTable.allow(routes.map(\.method))
     }
@@ -35,10 +35,10 @@ struct PathTable: Sendable {
         if start > 0, start == path.count { return match(method, [UInt8(ascii: "/")]) }
         for pattern in patterns where path.hasBytes(pattern.literal, at: start) {
             let values: [[UInt8]]
-            switch pattern.fit(path, from: start) {
-            case .no: continue
+            switch pattern.match(path, from: start) {
+            case .noMatch: continue
             case .malformed: return .malformed
-            case .fits(let captured): values = captured
+            case .matched(let captured): values = captured
             }
             guard let route = pattern.route(for: method) else {
                 let allow = PathTable.allow(pattern.methods)
@@ -54,7 +54,7 @@ struct PathTable: Sendable {
         let prefix: StaticString = "/api/v1"
         let count = prefix.utf8CodeUnitCount
         guard path.count >= count, path.count == count || path[count] == UInt8(ascii: "/") else { return 0 }
-        for place in 0..<count where unsafe path[place] != prefix.utf8Start[place] { return 0 }
+        for index in 0..<count where unsafe path[index] != prefix.utf8Start[index] { return 0 }
         return count
     }
 
@@ -80,7 +80,7 @@ struct PathPattern: Sendable {
     let segments: [Segment]
     let names: [String]
     private(set) var methods: [Method] = []
-    private var places: [Int] = []
+    private var routeIndexes: [Int] = []
 
     init(_ text: String) {
         precondition(text.hasPrefix("/"), "a pattern must begin with a slash: \(text)")
@@ -113,62 +113,62 @@ struct PathPattern: Sendable {
     }
 
     /// 0 for a literal pattern, 1 for one with single-segment captures, 2 for one with a catch-all.
-    var looseness: Int {
+    var generality: Int {
         if case .rest = segments.last { 2 } else { names.isEmpty ? 0 : 1 }
     }
 
-    mutating func add(_ method: Method, at place: Int) {
+    mutating func add(_ method: Method, at index: Int) {
         precondition(!methods.contains(method), "\(method.name) \(text) is routed twice")
         methods.append(method)
-        places.append(place)
+        routeIndexes.append(index)
     }
 
     func route(for method: Method) -> Int? {
-        if let place = methods.firstIndex(of: method) { return places[place] }
+        if let index = methods.firstIndex(of: method) { return routeIndexes[index] }
         guard method == .head else { return nil }
-        return methods.firstIndex(of: .get).map { places[$0] }
+        return methods.firstIndex(of: .get).map { routeIndexes[$0] }
     }
 
     /// The result of matching a path, with its decoded captures.
-    enum Fit {
-        case fits([[UInt8]])
+    enum MatchResult {
+        case matched([[UInt8]])
         case malformed
-        case no
+        case noMatch
     }
 
     /// Extracts the captures from a path that has ``literal`` at `start`.
-    func fit(_ path: [UInt8], from start: Int) -> Fit {
-        var place = start + literal.count
+    func match(_ path: [UInt8], from start: Int) -> MatchResult {
+        var offset = start + literal.count
         var values: [[UInt8]] = []
         var isMalformed = false
         for segment in segments {
             let end: Int
             switch segment {
             case .literal(let bytes):
-                guard path.hasBytes(bytes, at: place) else { return .no }
-                place += bytes.count
+                guard path.hasBytes(bytes, at: offset) else { return .noMatch }
+                offset += bytes.count
                 continue
-            case .one: end = path[place...].firstIndex(of: UInt8(ascii: "/")) ?? path.endIndex
+            case .one: end = path[offset...].firstIndex(of: UInt8(ascii: "/")) ?? path.endIndex
             case .rest: end = path.endIndex
             }
-            guard end > place else { return .no }
-            if let value = Percent.decode(path[place..<end]) {
+            guard end > offset else { return .noMatch }
+            if let value = PercentEncoding.decode(path[offset..<end]) {
                 values.append(value)
             } else {
                 isMalformed = true
             }
-            place = end
+            offset = end
         }
-        guard place == path.endIndex else { return .no }
-        return isMalformed ? .malformed : .fits(values)
+        guard offset == path.endIndex else { return .noMatch }
+        return isMalformed ? .malformed : .matched(values)
     }
 }
 
 extension [UInt8] {
     /// Whether `bytes` occur at `offset`.
-    func hasBytes(_ bytes: [UInt8], at place: Int) -> Bool {
-        guard count - place >= bytes.count else { return false }
-        for index in bytes.indices where self[place + index] != bytes[index] { return false }
+    func hasBytes(_ bytes: [UInt8], at offset: Int) -> Bool {
+        guard count - offset >= bytes.count else { return false }
+        for index in bytes.indices where self[offset + index] != bytes[index] { return false }
         return true
     }
 }

@@ -42,8 +42,8 @@ public struct Query: Sendable, Equatable {
             let sign = part.firstIndex(of: UInt8(ascii: "="))
             let position = parameters.count
             let rawName = part[..<(sign ?? end)]
-            guard let name = Percent.decodedIfNeeded(rawName, plusIsSpace: true),
-                let value = Percent.decode(part[(sign.map { $0 + 1 } ?? end)...], plusIsSpace: true)
+            guard let name = PercentEncoding.decodedIfNeeded(rawName, plusIsSpace: true),
+                let value = PercentEncoding.decode(part[(sign.map { $0 + 1 } ?? end)...], plusIsSpace: true)
             else { throw .malformedEncoding(parameter: position) }
             guard !rawName.isEmpty else { throw .emptyName(parameter: position) }
             guard let text = String(checked: name[...]) else {

@@ -83,7 +83,7 @@ public struct Request: Sendable {
 
     /// Whether the request has a length or a transfer coding. Without either, the body is absent rather than
     /// empty (411 where a value is required).
-    public var announcesBody: Bool {
+    public var declaresBody: Bool {
         !body.isEmpty || field("content-length") != nil || field("transfer-encoding") != nil
     }
 
@@ -114,8 +114,8 @@ public struct Request: Sendable {
     private func named(_ name: StaticString, _ line: FieldLine) -> Bool {
         guard Int(line.nameCount) == name.utf8CodeUnitCount else { return false }
         let start = Int(line.start)
-        for place in 0..<name.utf8CodeUnitCount
-        where unsafe lowerCase(head[start + place]) != name.utf8Start[place] {
+        for index in 0..<name.utf8CodeUnitCount
+        where unsafe lowerCase(head[start + index]) != name.utf8Start[index] {
             return false
         }
         return true

@@ -8,11 +8,11 @@ public struct Response: Sendable {
     /// Whether the connection is closed after this response.
     public var closes = false
     /// A tag by which the caller classifies the response; 0 means none. It is not sent.
-    public var mark: UInt8 = 0
+    public var tag: UInt8 = 0
     /// The field lines, each with its line end.
     private(set) var lines: [UInt8] = []
     /// A one-hash Bloom filter of the field names, so that the first `setField` for a name need not search.
-    private var seen: UInt64 = 0
+    private var nameFilter: UInt64 = 0
 
     /// Creates a response.
     public init(status: Int, body: [UInt8] = []) {
@@ -91,8 +91,8 @@ public struct Response: Sendable {
             unsafe value.withUnsafeBufferPointer { unsafe lines.append(contentsOf: $0) }
             return appendLineEnd(to: &lines)
         }
-        for place in 0..<value.count {
-            let byte = value[place]
+        for index in 0..<value.count {
+            let byte = value[index]
             if isValueByte(byte) {
                 lines.append(byte)
             } else {
@@ -107,20 +107,20 @@ public struct Response: Sendable {
     private mutating func begin(_ name: StaticString) {
         assert(!isFraming(name), "the connection sets this field")
         if lines.isEmpty { lines.reserveCapacity(320) }
-        seen |= Response.mark(of: name)
+        nameFilter |= Response.filterBit(for: name)
         append(name, to: &lines)
         lines.append(UInt8(ascii: ":"))
         lines.append(UInt8(ascii: " "))
     }
 
-    private static func mark(of name: StaticString) -> UInt64 {
+    private static func filterBit(for name: StaticString) -> UInt64 {
         guard name.utf8CodeUnitCount > 0 else { return 0 }
         let last = unsafe lowerCase(name.utf8Start[name.utf8CodeUnitCount - 1])
         return 1 << UInt64((name.utf8CodeUnitCount &* 7 &+ Int(last)) & 63)
     }
 
     private mutating func removeField(_ name: StaticString) {
-        guard seen & Response.mark(of: name) != 0 else { return }
+        guard nameFilter & Response.filterBit(for: name) != 0 else { return }
         let wanted = name.description.utf8
         var start = 0
         while start < lines.count {

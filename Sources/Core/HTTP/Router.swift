@@ -25,8 +25,8 @@ public struct Captures: Sendable {
 
     /// The value of the capture with this name. Traps if the pattern has none, which is a programming error.
     public subscript(name: String) -> [UInt8] {
-        guard let place = names.firstIndex(of: name) else { preconditionFailure("no capture named \(name)") }
-        return values[place]
+        guard let index = names.firstIndex(of: name) else { preconditionFailure("no capture named \(name)") }
+        return values[index]
     }
 
     /// The first capture. Traps if the pattern has none.
@@ -69,7 +69,7 @@ public struct Router<Handler: Sendable>: Sendable {
     /// Finds the route for a method and raw path.
     public func match(_ method: Method, _ path: [UInt8]) -> RouteMatch<Handler> {
         switch table.match(method, path) {
-        case .found(let place, let captures): .found(routes[place], captures)
+        case .found(let index, let captures): .found(routes[index], captures)
         case .methodNotAllowed(let allow): .methodNotAllowed(allow: allow)
         case .options(let allow): .options(allow: allow)
         case .notFound: .notFound

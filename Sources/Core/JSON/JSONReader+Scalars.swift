@@ -5,21 +5,21 @@ import Primitives
 extension JSONReader {
     /// Reads a string.
     public mutating func string() throws(JSONError) -> String {
-        guard try peek() == .string else { throw JSONError(.expectedString, at: place) }
+        guard try peek() == .string else { throw JSONError(.expectedString, at: position) }
         return text(of: try scanString())
     }
 
     /// Reads a string as UTF-8 bytes, without creating a `String`.
     public mutating func bytes() throws(JSONError) -> [UInt8] {
-        guard try peek() == .string else { throw JSONError(.expectedString, at: place) }
+        guard try peek() == .string else { throw JSONError(.expectedString, at: position) }
         let token = try scanString()
         return token.hasEscapes ? unescaped(token.range) : Array(text[token.range])
     }
 
     /// Reads and decodes a string of padded base 64.
     public mutating func base64() throws(JSONError) -> [UInt8] {
-        guard try peek() == .string else { throw JSONError(.expectedString, at: place) }
-        let start = place
+        guard try peek() == .string else { throw JSONError(.expectedString, at: position) }
+        let start = position
         let token = try scanString()
         let decoded =
             token.hasEscapes ? Base64.decode(unescaped(token.range)) : Base64.decode(text[token.range])
@@ -29,7 +29,7 @@ extension JSONReader {
 
     /// Reads an integer from -2^63 to 2^63 - 1, exactly. `1.5` and `1e2` are rejected.
     public mutating func int64() throws(JSONError) -> Int64 {
-        let token = try wholeNumber()
+        let token = try integerToken()
         guard let magnitude = magnitude(token.digits) else {
             throw JSONError(.numberOutOfRange, at: token.start)
         }
@@ -47,7 +47,7 @@ extension JSONReader {
 
     /// Reads an integer from 0 to 2^64 - 1, exactly. `1.5` and `1e2` are rejected; `-0` is 0.
     public mutating func uint64() throws(JSONError) -> UInt64 {
-        let token = try wholeNumber()
+        let token = try integerToken()
         guard let magnitude = magnitude(token.digits), !token.isNegative || magnitude == 0 else {
             throw JSONError(.numberOutOfRange, at: token.start)
         }
@@ -56,14 +56,14 @@ extension JSONReader {
 
     /// Reads any number as the nearest double. Numbers outside the range of `Double` are rejected.
     public mutating func double() throws(JSONError) -> Double {
-        guard try peek() == .number else { throw JSONError(.expectedNumber, at: place) }
+        guard try peek() == .number else { throw JSONError(.expectedNumber, at: position) }
         return try double(of: try scanNumber())
     }
 
     /// Reads a Boolean.
     public mutating func bool() throws(JSONError) -> Bool {
-        guard try peek() == .bool else { throw JSONError(.expectedBool, at: place) }
-        let isTrue = text[place] == UInt8(ascii: "t")
+        guard try peek() == .bool else { throw JSONError(.expectedBool, at: position) }
+        let isTrue = text[position] == UInt8(ascii: "t")
         try literal(isTrue ? "true" : "false")
         return isTrue
     }
@@ -78,19 +78,19 @@ extension JSONReader {
     /// Reads the raw text of any value, without surrounding white space.
     public mutating func raw() throws(JSONError) -> [UInt8] {
         _ = try peek()
-        let start = place
+        let start = position
         try skip()
-        return Array(text[start..<place])
+        return Array(text[start..<position])
     }
 
     private mutating func literal(_ word: StaticString) throws(JSONError) {
         for index in 0..<word.utf8CodeUnitCount {
-            guard place + index < text.count else { throw JSONError(.unexpectedEnd, at: text.count) }
-            guard unsafe text[place + index] == word.utf8Start[index] else {
-                throw JSONError(.expectedValue, at: place)
+            guard position + index < text.count else { throw JSONError(.unexpectedEnd, at: text.count) }
+            guard unsafe text[position + index] == word.utf8Start[index] else {
+                throw JSONError(.expectedValue, at: position)
             }
         }
-        place += word.utf8CodeUnitCount
+        position += word.utf8CodeUnitCount
     }
 }
 
@@ -105,8 +105,8 @@ extension JSONReader {
 
     /// Validates and consumes the string whose opening quote is at `position`.
     mutating func scanString() throws(JSONError) -> StringToken {
-        let token = try JSONReader.scanString(text.span, at: place)
-        place = token.range.upperBound + 1
+        let token = try JSONReader.scanString(text.span, at: position)
+        position = token.range.upperBound + 1
         return token
     }
 
@@ -133,34 +133,36 @@ extension JSONReader {
         }
     }
 
-    private static func escapeLength(_ bytes: Span<UInt8>, at place: Int) throws(JSONError) -> Int {
-        guard place + 1 < bytes.count else { throw JSONError(.unexpectedEnd, at: bytes.count) }
-        switch bytes[place + 1] {
+    private static func escapeLength(_ bytes: Span<UInt8>, at position: Int) throws(JSONError) -> Int {
+        guard position + 1 < bytes.count else { throw JSONError(.unexpectedEnd, at: bytes.count) }
+        switch bytes[position + 1] {
         case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"), UInt8(ascii: "b"), UInt8(ascii: "f"),
             UInt8(ascii: "n"), UInt8(ascii: "r"), UInt8(ascii: "t"):
             return 2
         case UInt8(ascii: "u"): break
-        default: throw JSONError(.malformedEscape, at: place)
+        default: throw JSONError(.malformedEscape, at: position)
         }
-        guard let unit = codeUnit(bytes, at: place) else { throw JSONError(.malformedEscape, at: place) }
+        guard let unit = codeUnit(bytes, at: position) else {
+            throw JSONError(.malformedEscape, at: position)
+        }
         switch unit {
         case 0xd800...0xdbff:
-            guard let low = codeUnit(bytes, at: place + 6), 0xdc00...0xdfff ~= low else {
-                throw JSONError(.loneSurrogate, at: place)
+            guard let low = codeUnit(bytes, at: position + 6), 0xdc00...0xdfff ~= low else {
+                throw JSONError(.loneSurrogate, at: position)
             }
             return 12
-        case 0xdc00...0xdfff: throw JSONError(.loneSurrogate, at: place)
+        case 0xdc00...0xdfff: throw JSONError(.loneSurrogate, at: position)
         default: return 6
         }
     }
 
     /// Returns the code unit of the `\uXXXX` escape at `position`.
-    private static func codeUnit(_ bytes: Span<UInt8>, at place: Int) -> UInt16? {
-        guard bytes.count - place >= 6, bytes[place] == UInt8(ascii: "\\"),
-            bytes[place + 1] == UInt8(ascii: "u")
+    private static func codeUnit(_ bytes: Span<UInt8>, at position: Int) -> UInt16? {
+        guard bytes.count - position >= 6, bytes[position] == UInt8(ascii: "\\"),
+            bytes[position + 1] == UInt8(ascii: "u")
         else { return nil }
         var unit: UInt16 = 0
-        for index in place + 2..<place + 6 {
+        for index in position + 2..<position + 6 {
             guard let digit = hexValue(bytes[index]) else { return nil }
             unit = unit << 4 | digit
         }
@@ -201,10 +203,10 @@ extension JSONReader {
     }
 
     /// Appends the character of the validated escape at `position`, and returns the escape's end.
-    private func appendUnicode(at place: Int, to result: inout [UInt8]) -> Int {
+    private func appendUnicode(at position: Int, to result: inout [UInt8]) -> Int {
         let bytes = text.span
-        var value = UInt32(JSONReader.codeUnit(bytes, at: place) ?? 0xfffd)
-        var end = place + 6
+        var value = UInt32(JSONReader.codeUnit(bytes, at: position) ?? 0xfffd)
+        var end = position + 6
         if 0xd800...0xdbff ~= value, let low = JSONReader.codeUnit(bytes, at: end) {
             value = 0x10000 + (value & 0x3ff) << 10 + UInt32(low & 0x3ff)
             end += 6
@@ -224,15 +226,15 @@ extension JSONReader {
         var end: Int
         var isNegative: Bool
         /// Whether there is neither fraction nor exponent.
-        var isWhole: Bool
+        var isInteger: Bool
         /// The digits before fraction and exponent.
         var digits: Range<Int>
     }
 
     /// Validates and consumes the number at `position`.
     mutating func scanNumber() throws(JSONError) -> NumberToken {
-        let start = place
-        var index = place
+        let start = position
+        var index = position
         let isNegative = text[index] == UInt8(ascii: "-")
         if isNegative { index += 1 }
         let first = index
@@ -252,9 +254,9 @@ extension JSONReader {
             }
             try scanDigits(&index, start)
         }
-        place = index
+        position = index
         return NumberToken(
-            start: start, end: index, isNegative: isNegative, isWhole: index == digits.upperBound,
+            start: start, end: index, isNegative: isNegative, isInteger: index == digits.upperBound,
             digits: digits)
     }
 
@@ -264,8 +266,8 @@ extension JSONReader {
         guard index > first else { throw JSONError(.malformedNumber, at: start) }
     }
 
-    private mutating func wholeNumber() throws(JSONError) -> NumberToken {
-        guard try peek() == .number else { throw JSONError(.expectedNumber, at: place) }
+    private mutating func integerToken() throws(JSONError) -> NumberToken {
+        guard try peek() == .number else { throw JSONError(.expectedNumber, at: position) }
         let token = try scanNumber()
         // Languages with a single number type may write 2 as 2.0.
         let fraction = text[token.digits.upperBound..<token.end].dropFirst()
@@ -295,7 +297,7 @@ extension JSONReader {
     /// Reads a number. Integers stay exact and are rejected beyond 64 bits; other numbers become doubles.
     mutating func number() throws(JSONError) -> JSONValue {
         let token = try scanNumber()
-        guard token.isWhole else { return .double(try double(of: token)) }
+        guard token.isInteger else { return .double(try double(of: token)) }
         guard let magnitude = magnitude(token.digits) else {
             throw JSONError(.numberOutOfRange, at: token.start)
         }

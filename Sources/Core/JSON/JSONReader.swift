@@ -24,19 +24,19 @@ public struct JSONReader: Sendable {
     public static let depthLimit = 64
 
     let text: [UInt8]
-    var place = 0
+    var position = 0
     var names = MemberNames()
     var depth = 0
     /// One bit per open container, outermost lowest: whether it is an object.
     private var objects: UInt64 = 0
     /// One bit per open container: whether a member or element has been read.
-    private var filled: UInt64 = 0
+    private var nonEmpty: UInt64 = 0
 
     /// Creates a reader for `text`. A byte order mark, which Windows editors write, is skipped (RFC 8259,
     /// section 8.1). Throws if the text is UTF-16.
     public init(_ text: [UInt8]) throws(JSONError) {
         self.text = text
-        if text.starts(with: [0xef, 0xbb, 0xbf]) { place = 3 }
+        if text.starts(with: [0xef, 0xbb, 0xbf]) { position = 3 }
         // Every JSON text begins with an ASCII character, which has one zero byte in UTF-16.
         if text.starts(with: [0xff, 0xfe]) || text.starts(with: [0xfe, 0xff])
             || text.count > 1 && (text[0] == 0) != (text[1] == 0)
@@ -49,7 +49,7 @@ public struct JSONReader: Sendable {
     public init(_ text: ArraySlice<UInt8>) throws(JSONError) { try self.init(Array(text)) }
 
     /// The byte offset after the last name or value read. Callers can report it in their own errors.
-    public var offset: Int { place }
+    public var offset: Int { position }
 
     /// Returns the kind of the next value, consuming only white space.
     public mutating func peek() throws(JSONError) -> Kind {
@@ -60,7 +60,7 @@ public struct JSONReader: Sendable {
         case UInt8(ascii: "-"), UInt8(ascii: "0")...UInt8(ascii: "9"): return .number
         case UInt8(ascii: "t"), UInt8(ascii: "f"): return .bool
         case UInt8(ascii: "n"): return .null
-        default: throw JSONError(.expectedValue, at: place)
+        default: throw JSONError(.expectedValue, at: position)
         }
     }
 
@@ -68,7 +68,7 @@ public struct JSONReader: Sendable {
 
     /// Enters an object.
     public mutating func beginObject() throws(JSONError) {
-        guard try peek() == .object else { throw JSONError(.expectedObject, at: place) }
+        guard try peek() == .object else { throw JSONError(.expectedObject, at: position) }
         try open(isObject: true)
         names.open()
     }
@@ -82,24 +82,24 @@ public struct JSONReader: Sendable {
             close()
             return nil
         }
-        if isFilled {
-            guard byte == UInt8(ascii: ",") else { throw JSONError(.expectedCommaOrBrace, at: place) }
-            place += 1
+        if isNonEmpty {
+            guard byte == UInt8(ascii: ",") else { throw JSONError(.expectedCommaOrBrace, at: position) }
+            position += 1
             byte = try nextByte()
         }
-        guard byte == UInt8(ascii: "\"") else { throw JSONError(.expectedName, at: place) }
-        let start = place
+        guard byte == UInt8(ascii: "\"") else { throw JSONError(.expectedName, at: position) }
+        let start = position
         let name = try text(of: scanString())
         guard names.insert(name) else { throw JSONError(.duplicateName, at: start) }
-        guard try nextByte() == UInt8(ascii: ":") else { throw JSONError(.expectedColon, at: place) }
-        place += 1
-        fill()
+        guard try nextByte() == UInt8(ascii: ":") else { throw JSONError(.expectedColon, at: position) }
+        position += 1
+        markNonEmpty()
         return name
     }
 
     /// Enters an array.
     public mutating func beginArray() throws(JSONError) {
-        guard try peek() == .array else { throw JSONError(.expectedArray, at: place) }
+        guard try peek() == .array else { throw JSONError(.expectedArray, at: position) }
         try open(isObject: false)
     }
 
@@ -111,28 +111,28 @@ public struct JSONReader: Sendable {
             close()
             return false
         }
-        if isFilled {
-            guard byte == UInt8(ascii: ",") else { throw JSONError(.expectedCommaOrBracket, at: place) }
-            place += 1
-            if try nextByte() == UInt8(ascii: "]") { throw JSONError(.expectedValue, at: place) }
+        if isNonEmpty {
+            guard byte == UInt8(ascii: ",") else { throw JSONError(.expectedCommaOrBracket, at: position) }
+            position += 1
+            if try nextByte() == UInt8(ascii: "]") { throw JSONError(.expectedValue, at: position) }
         }
-        fill()
+        markNonEmpty()
         return true
     }
 
     /// Throws unless only white space remains.
     public mutating func finish() throws(JSONError) {
-        skipBlanks()
-        if place < text.count { throw JSONError(.trailingBytes, at: place) }
+        skipWhitespace()
+        if position < text.count { throw JSONError(.trailingBytes, at: position) }
     }
 
     // MARK: Any value
 
     /// Skips any value. It is fully validated, except for the range of numbers.
     public mutating func skip() throws(JSONError) {
-        let outside = depth
+        let startDepth = depth
         repeat {
-            if depth > outside {
+            if depth > startDepth {
                 let isObject = objects >> UInt64(depth - 1) & 1 == 1
                 let hasMore = isObject ? try nextName() != nil : try nextElement()
                 guard hasMore else { continue }
@@ -145,7 +145,7 @@ public struct JSONReader: Sendable {
             case .bool: _ = try bool()
             case .null: _ = try null()
             }
-        } while depth > outside
+        } while depth > startDepth
     }
 
     /// Reads a value as a tree.
@@ -172,10 +172,10 @@ public struct JSONReader: Sendable {
 
     // MARK: Scanning
 
-    mutating func skipBlanks() {
-        while place < text.count {
-            switch text[place] {
-            case 0x20, 0x0a, 0x0d, 0x09: place += 1
+    mutating func skipWhitespace() {
+        while position < text.count {
+            switch text[position] {
+            case 0x20, 0x0a, 0x0d, 0x09: position += 1
             default: return
             }
         }
@@ -183,26 +183,26 @@ public struct JSONReader: Sendable {
 
     /// The first byte after white space, not consumed.
     private mutating func nextByte() throws(JSONError) -> UInt8 {
-        skipBlanks()
-        guard place < text.count else { throw JSONError(.unexpectedEnd, at: place) }
-        return text[place]
+        skipWhitespace()
+        guard position < text.count else { throw JSONError(.unexpectedEnd, at: position) }
+        return text[position]
     }
 
     private mutating func open(isObject: Bool) throws(JSONError) {
-        guard depth < JSONReader.depthLimit else { throw JSONError(.tooDeep, at: place) }
+        guard depth < JSONReader.depthLimit else { throw JSONError(.tooDeep, at: position) }
         let bit: UInt64 = 1 << UInt64(depth)
         objects = isObject ? objects | bit : objects & ~bit
-        filled &= ~bit
+        nonEmpty &= ~bit
         depth += 1
-        place += 1
+        position += 1
     }
 
     private mutating func close() {
         depth -= 1
-        place += 1
+        position += 1
     }
 
-    private var isFilled: Bool { filled >> UInt64(depth - 1) & 1 == 1 }
+    private var isNonEmpty: Bool { nonEmpty >> UInt64(depth - 1) & 1 == 1 }
 
-    private mutating func fill() { filled |= 1 << UInt64(depth - 1) }
+    private mutating func markNonEmpty() { nonEmpty |= 1 << UInt64(depth - 1) }
 }

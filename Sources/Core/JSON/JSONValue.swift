@@ -54,9 +54,9 @@ public enum JSONValue: Sendable, Equatable {
     }
 
     /// The element at this index; nil if there is none or this is not an array.
-    public subscript(place: Int) -> JSONValue? {
-        guard case .array(let elements) = self, elements.indices.contains(place) else { return nil }
-        return elements[place]
+    public subscript(index: Int) -> JSONValue? {
+        guard case .array(let elements) = self, elements.indices.contains(index) else { return nil }
+        return elements[index]
     }
 
     /// The members, or nil if this is not an object.

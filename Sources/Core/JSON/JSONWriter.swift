@@ -16,7 +16,7 @@ public struct JSONWriter: Sendable {
     private let isPretty: Bool
     private var depth = 0
     /// One bit per open container, outermost lowest: whether a member or element has been written.
-    private var filled: UInt64 = 0
+    private var nonEmpty: UInt64 = 0
     private var isAfterName = false
 
     /// Creates a writer with `capacity` bytes reserved. `pretty` indents by two spaces.
@@ -229,14 +229,14 @@ extension JSONWriter {
         precondition(depth < 64, "nested more than 64 deep")
         separate()
         bytes.append(bracket)
-        filled &= ~(1 << UInt64(depth))
+        nonEmpty &= ~(1 << UInt64(depth))
         depth += 1
     }
 
     private mutating func close(_ bracket: UInt8) {
         precondition(depth > 0 && !isAfterName, "no object or array can be closed here")
         depth -= 1
-        if isPretty, filled >> UInt64(depth) & 1 == 1 { indent() }
+        if isPretty, nonEmpty >> UInt64(depth) & 1 == 1 { indent() }
         bytes.append(bracket)
     }
 
@@ -248,8 +248,8 @@ extension JSONWriter {
         }
         guard depth > 0 else { return }
         let bit: UInt64 = 1 << UInt64(depth - 1)
-        if filled & bit != 0 { bytes.append(UInt8(ascii: ",")) }
-        filled |= bit
+        if nonEmpty & bit != 0 { bytes.append(UInt8(ascii: ",")) }
+        nonEmpty |= bit
         if isPretty { indent() }
     }
 
@@ -260,21 +260,21 @@ extension JSONWriter {
 
     private mutating func append(escaping text: Span<UInt8>) {
         bytes.append(UInt8(ascii: "\""))
-        var place = 0
-        while place < text.count {
-            let count = plainPrefix(text, from: place)
+        var position = 0
+        while position < text.count {
+            let count = plainPrefix(text, from: position)
             // Safe: the pointer does not escape the closure.
-            unsafe text.extracting(place..<place + count).withUnsafeBufferPointer {
+            unsafe text.extracting(position..<position + count).withUnsafeBufferPointer {
                 unsafe bytes.append(contentsOf: $0)
             }
-            place += count
-            guard place < text.count else { break }
-            if text[place] < 0x80 {
-                append(escape: text[place])
+            position += count
+            guard position < text.count else { break }
+            if text[position] < 0x80 {
+                append(escape: text[position])
             } else {
-                bytes.append(text[place])
+                bytes.append(text[position])
             }
-            place += 1
+            position += 1
         }
         bytes.append(UInt8(ascii: "\""))
     }
@@ -306,6 +306,6 @@ extension JSONWriter {
             digits[start] = 48 + UInt8(remainder)
             rest = quotient
         } while rest > 0
-        for place in start..<20 { bytes.append(digits[place]) }
+        for position in start..<20 { bytes.append(digits[position]) }
     }
 }

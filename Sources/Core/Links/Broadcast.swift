@@ -24,33 +24,33 @@ public struct Broadcast: Sendable {
     }
 
     /// This node's ID and process number.
-    public let own: NodeID, process: UInt64
+    public let localID: NodeID, process: UInt64
     /// The settings.
     public let options: BroadcastOptions
     /// The other nodes, ordered by ID. The list may change at any time.
     public var peers: [NodeID]
 
-    private var tally = BroadcastCounters()
+    private var localCounters = BroadcastCounters()
     private var numbers = [UInt64](repeating: 0, count: BroadcastKind.allCases.count + 1)
     private var seen = SeenMessages()
     private var pending: [BroadcastID: Pending] = [:]
     /// The delivered messages in ``pending``, oldest first. Entries that were already removed there are
     /// skipped.
-    private var settled = FIFO<BroadcastID>()
+    private var deliveredOrder = FIFO<BroadcastID>()
     private var causal: CausalDelivery
 
     /// Creates the initial state.
     ///
     /// - Parameter process: Must be nonzero, and increase with every restart of this node.
     public init(
-        own: NodeID, process: UInt64, peers: [NodeID], options: BroadcastOptions = BroadcastOptions()
+        localID: NodeID, process: UInt64, peers: [NodeID], options: BroadcastOptions = BroadcastOptions()
     ) {
-        self.own = own
+        self.localID = localID
         self.process = process
         self.options = options
-        self.peers = Set(peers).subtracting([own]).sorted()
+        self.peers = Set(peers).subtracting([localID]).sorted()
         causal = CausalDelivery(
-            own: own, process: process, most: options.mostHeld, patience: options.patience)
+            localID: localID, process: process, maxHeld: options.maxHeld, timeout: options.causalTimeout)
     }
 
     /// When ``wake(at:into:)`` must be called.
@@ -58,7 +58,7 @@ public struct Broadcast: Sendable {
 
     /// The counters since startup.
     public var counters: BroadcastCounters {
-        var counters = tally
+        var counters = localCounters
         counters.late += causal.late
         counters.skipped = causal.skipped
         return counters
@@ -72,26 +72,26 @@ public struct Broadcast: Sendable {
     /// - Throws: ``BroadcastRejection``. The state is then unchanged.
     public mutating func broadcast(
         _ bytes: [UInt8], _ kind: BroadcastKind, at now: Instant, into effects: inout [Effect]
-    ) throws(BroadcastRefusal) -> BroadcastID {
+    ) throws(BroadcastRejection) -> BroadcastID {
         let number = numbers[Int(kind.rawValue)] + 1
-        let id = BroadcastID(kind: kind, origin: own, process: process, number: number)
+        let id = BroadcastID(kind: kind, origin: localID, process: process, number: number)
         let message = CausalDelivery.Message(
             id: id, vector: kind == .causal ? causal.dependencies : [], bytes: bytes)
         let payload = message.encode()
-        guard payload.count <= Link.longestMessage else { throw .tooLong }
-        if kind == .uniform, !makeRoom() { throw .full }
+        guard payload.count <= Link.maxMessageBytes else { throw .tooLong }
+        if kind == .uniform, !evictIfFull() { throw .full }
         numbers[Int(kind.rawValue)] = number
-        tally.broadcast += 1
-        _ = seen.note(id, most: options.mostNumbers)
+        localCounters.broadcast += 1
+        _ = seen.record(id, limit: options.maxTrackedNumbers)
         for peer in peers { effects.append(.send(to: peer, bytes: payload)) }
         switch kind {
         case .bestEffort, .reliable: deliver(message, into: &effects)
         case .causal:
-            causal.noteOwn(id)
+            causal.recordOwn(id)
             deliver(message, into: &effects)
         case .uniform:
-            pending[id] = Pending(bytes: bytes, holders: [own])
-            settle(id, into: &effects)
+            pending[id] = Pending(bytes: bytes, holders: [localID])
+            checkQuorum(id, into: &effects)
         }
         return id
     }
@@ -101,22 +101,22 @@ public struct Broadcast: Sendable {
         _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {
         guard peers.contains(peer), let message = try? CausalDelivery.Message(from: payload),
-            message.id.origin == own || peers.contains(message.id.origin),
+            message.id.origin == localID || peers.contains(message.id.origin),
             message.id.kind != .bestEffort || message.id.origin == peer
         else {
-            tally.malformed += 1
+            localCounters.malformed += 1
             return
         }
         // A relayed copy of this node's own message only shows that the peer has it.
-        if message.id.origin == own {
+        if message.id.origin == localID {
             return message.id.kind == .uniform ? confirm(message.id, by: peer, into: &effects) : ()
         }
-        switch seen.note(message.id, most: options.mostNumbers) {
-        case .late: tally.late += 1
+        switch seen.record(message.id, limit: options.maxTrackedNumbers) {
+        case .late: localCounters.late += 1
         case .duplicate:
-            tally.duplicates += 1
+            localCounters.duplicates += 1
             if message.id.kind == .uniform { confirm(message.id, by: peer, into: &effects) }
-        case .new: take(message, payload, from: peer, at: now, into: &effects)
+        case .new: handleNew(message, payload, from: peer, at: now, into: &effects)
         }
     }
 
@@ -129,7 +129,7 @@ public struct Broadcast: Sendable {
 
     // MARK: Helpers
 
-    private mutating func take(
+    private mutating func handleNew(
         _ message: CausalDelivery.Message, _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant,
         into effects: inout [Effect]
     ) {
@@ -143,61 +143,61 @@ public struct Broadcast: Sendable {
             relay(payload, except: [id.origin, peer], into: &effects)
             var (message, ready) = (message, [CausalDelivery.Message]())
             // Drop dependencies on non-members, so that they neither block delivery nor use memory.
-            message.vector.removeAll { $0.node != own && !peers.contains($0.node) }
+            message.vector.removeAll { $0.node != localID && !peers.contains($0.node) }
             causal.receive(message, at: now, into: &ready)
             for message in ready { deliver(message, into: &effects) }
         case .uniform:
-            guard makeRoom() else {
-                tally.overflows += 1
+            guard evictIfFull() else {
+                localCounters.overflows += 1
                 return
             }
             // A relay also acknowledges the message, so send it to all peers, including the sender.
             relay(payload, except: [], into: &effects)
-            pending[id] = Pending(bytes: message.bytes, holders: [own, peer])
-            settle(id, into: &effects)
+            pending[id] = Pending(bytes: message.bytes, holders: [localID, peer])
+            checkQuorum(id, into: &effects)
         }
     }
 
     private mutating func relay(
         _ payload: ArraySlice<UInt8>, except: [NodeID], into effects: inout [Effect]
     ) {
-        tally.relayed += 1
+        localCounters.relayed += 1
         let bytes = Array(payload)
         if isPlanted(.nobodyRelays) { return }
         for peer in peers where !except.contains(peer) { effects.append(.send(to: peer, bytes: bytes)) }
     }
 
     private mutating func deliver(_ message: CausalDelivery.Message, into effects: inout [Effect]) {
-        tally.delivered += 1
+        localCounters.delivered += 1
         effects.append(.deliver(BroadcastMessage(id: message.id, bytes: message.bytes)))
     }
 
     /// Records that a peer has a uniform message.
     private mutating func confirm(_ id: BroadcastID, by peer: NodeID, into effects: inout [Effect]) {
         guard pending[id]?.holders.insert(peer).inserted == true else { return }
-        settle(id, into: &effects)
+        checkQuorum(id, into: &effects)
     }
 
     /// Delivers a uniform message once a majority has it, and drops it once all nodes have it.
-    private mutating func settle(_ id: BroadcastID, into effects: inout [Effect]) {
+    private mutating func checkQuorum(_ id: BroadcastID, into effects: inout [Effect]) {
         guard let entry = pending[id] else { return }
-        let everyone = peers.count + 1
-        var hasMajority = entry.holders.count * 2 > everyone
+        let nodeCount = peers.count + 1
+        var hasMajority = entry.holders.count * 2 > nodeCount
         if isPlanted(.uniformDoesNotWait) { hasMajority = true }
         if !entry.isDelivered, hasMajority {
             pending[id]?.isDelivered = true
-            settled.append(id)
-            tally.delivered += 1
+            deliveredOrder.append(id)
+            localCounters.delivered += 1
             effects.append(.deliver(BroadcastMessage(id: id, bytes: entry.bytes)))
         }
-        if entry.holders.count == everyone { pending[id] = nil }
+        if entry.holders.count == nodeCount { pending[id] = nil }
     }
 
     /// Evicts the oldest delivered messages while the table is full. Returns false if none can be evicted.
-    private mutating func makeRoom() -> Bool {
-        while pending.count >= options.mostPending || settled.count > 2 * options.mostPending {
-            guard let oldest = settled.next() else { return false }
-            if pending.removeValue(forKey: oldest) != nil { tally.forgotten += 1 }
+    private mutating func evictIfFull() -> Bool {
+        while pending.count >= options.maxPending || deliveredOrder.count > 2 * options.maxPending {
+            guard let oldest = deliveredOrder.next() else { return false }
+            if pending.removeValue(forKey: oldest) != nil { localCounters.evicted += 1 }
         }
         return true
     }

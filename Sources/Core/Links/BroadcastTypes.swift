@@ -43,7 +43,7 @@ public struct BroadcastMessage: Equatable, Sendable {
 }
 
 /// The reason why a message can't be broadcast.
-public enum BroadcastRefusal: Error, Equatable, Sendable {
+public enum BroadcastRejection: Error, Equatable, Sendable {
     /// The message exceeds ``Link/maxMessageBytes``, including its header and any causal vector.
     case tooLong
     /// Too many messages are waiting for a majority.
@@ -54,13 +54,13 @@ public enum BroadcastRefusal: Error, Equatable, Sendable {
 public struct BroadcastOptions: Sendable, Equatable {
     /// The maximum number of uniform messages kept until all nodes have them. Delivered ones are evicted
     /// first.
-    public var mostPending = 1_024
+    public var maxPending = 1_024
     /// The maximum number of causal messages waiting for their predecessors.
-    public var mostHeld = 1_024
+    public var maxHeld = 1_024
     /// How long a causal message waits before its missing predecessors are skipped.
-    public var patience = Instant.Span.seconds(5)
+    public var causalTimeout = Instant.TimeAmount.seconds(5)
     /// The maximum number of sequence numbers remembered per origin beyond the first gap.
-    public var mostNumbers = 1_024
+    public var maxTrackedNumbers = 1_024
 
     /// Creates the default options.
     public init() {}
@@ -77,7 +77,7 @@ public struct BroadcastCounters: Sendable, Equatable {
     /// Messages from long-ended processes, or with a sequence number that was already skipped.
     public var late: UInt64 = 0
     /// Delivered uniform messages that were evicted before all nodes had them.
-    public var forgotten: UInt64 = 0
+    public var evicted: UInt64 = 0
     /// Uniform messages dropped because too many were waiting for a majority. This node will not deliver
     /// them.
     public var overflows: UInt64 = 0

@@ -28,8 +28,8 @@ struct CausalDelivery: Sendable {
         var since: Instant
     }
 
-    private let most: Int
-    private let patience: Instant.Span
+    private let maxHeld: Int
+    private let timeout: Instant.TimeAmount
     /// The delivered counts, by origin.
     private var vector: [NodeID: CausalEntry]
     /// The waiting messages by origin, ordered by process and sequence number.
@@ -38,10 +38,10 @@ struct CausalDelivery: Sendable {
     private(set) var late: UInt64 = 0, skipped: UInt64 = 0
     private(set) var deadline = Instant.never
 
-    init(own: NodeID, process: UInt64, most: Int, patience: Instant.Span) {
-        self.most = most
-        self.patience = patience
-        vector = [own: CausalEntry(node: own, process: process, count: 0)]
+    init(localID: NodeID, process: UInt64, maxHeld: Int, timeout: Instant.TimeAmount) {
+        self.maxHeld = maxHeld
+        self.timeout = timeout
+        vector = [localID: CausalEntry(node: localID, process: process, count: 0)]
     }
 
     /// The causal dependencies of a message sent now, ordered by node.
@@ -49,7 +49,7 @@ struct CausalDelivery: Sendable {
 
     /// Records this node's own message, which is delivered immediately because all its predecessors already
     /// are.
-    mutating func noteOwn(_ id: BroadcastID) {
+    mutating func recordOwn(_ id: BroadcastID) {
         vector[id.origin] = CausalEntry(node: id.origin, process: id.process, count: id.number)
     }
 
@@ -59,56 +59,56 @@ struct CausalDelivery: Sendable {
             late += 1
             return
         }
-        if heldCount >= most { leap(into: &delivered) }
+        if heldCount >= maxHeld { skipMissing(into: &delivered) }
         let origin = message.id.origin
-        let place = held[origin]?.firstIndex { $0.message.id > message.id } ?? held[origin]?.count ?? 0
-        held[origin, default: []].insert(Held(message: message, since: now), at: place)
+        let index = held[origin]?.firstIndex { $0.message.id > message.id } ?? held[origin]?.count ?? 0
+        held[origin, default: []].insert(Held(message: message, since: now), at: index)
         heldCount += 1
         drain(into: &delivered)
-        reckon()
+        updateDeadline()
     }
 
     /// Skips the missing predecessors of messages whose wait has timed out.
     mutating func wake(at now: Instant, into delivered: inout [Message]) {
         while deadline <= now {
-            leap(into: &delivered)
-            reckon()
+            skipMissing(into: &delivered)
+            updateDeadline()
         }
     }
 
-    private mutating func reckon() {
+    private mutating func updateDeadline() {
         var earliest = Instant.never
-        for queue in held.values { for entry in queue { earliest = min(earliest, entry.since + patience) } }
+        for queue in held.values { for entry in queue { earliest = min(earliest, entry.since + timeout) } }
         deadline = earliest
     }
 
     private func isLate(_ id: BroadcastID) -> Bool {
-        guard let have = vector[id.origin] else { return false }
-        return (id.process, id.number) <= (have.process, have.count)
+        guard let current = vector[id.origin] else { return false }
+        return (id.process, id.number) <= (current.process, current.count)
     }
 
     private func isNext(_ id: BroadcastID) -> Bool {
-        guard let have = vector[id.origin], have.process == id.process else { return id.number == 1 }
-        return id.number == have.count + 1
+        guard let current = vector[id.origin], current.process == id.process else { return id.number == 1 }
+        return id.number == current.count + 1
     }
 
     private func isKnown(_ entry: CausalEntry) -> Bool {
         if isPlanted(.causalDoesNotWait) { return true }
-        guard let have = vector[entry.node] else { return false }
-        return (entry.process, entry.count) <= (have.process, have.count)
+        guard let current = vector[entry.node] else { return false }
+        return (entry.process, entry.count) <= (current.process, current.count)
     }
 
     /// Delivers messages until all remaining ones are blocked.
     private mutating func drain(into delivered: inout [Message]) {
-        var hasMoved = true
-        while hasMoved {
-            hasMoved = false
+        var madeProgress = true
+        while madeProgress {
+            madeProgress = false
             for origin in held.keys.sorted() {
                 while let head = held[origin]?.first?.message {
                     let isLate = isLate(head.id)
                     guard isLate || isNext(head.id) && head.vector.allSatisfy(isKnown) else { break }
                     remove(head.id.origin)
-                    hasMoved = true
+                    madeProgress = true
                     if isLate { late += 1 } else { deliver(head, into: &delivered) }
                 }
             }
@@ -128,7 +128,7 @@ struct CausalDelivery: Sendable {
     }
 
     /// Delivers the oldest message that depends on no other held message, and skips its missing predecessors.
-    private mutating func leap(into delivered: inout [Message]) {
+    private mutating func skipMissing(into delivered: inout [Message]) {
         let heads = held.keys.sorted().compactMap { held[$0]?.first }
         // Such a message always exists, unless a peer sent inconsistent vectors.
         let free = heads.filter { head in !head.message.vector.contains { isHeld($0) } }
@@ -137,9 +137,9 @@ struct CausalDelivery: Sendable {
         let before = CausalEntry(
             node: message.id.origin, process: message.id.process, count: message.id.number - 1)
         for entry in message.vector + [before] where !isKnown(entry) {
-            let have = vector[entry.node]
+            let current = vector[entry.node]
             // Use wrapping addition, because a peer's vector may contain any number.
-            skipped &+= have?.process == entry.process ? entry.count - (have?.count ?? 0) : entry.count
+            skipped &+= current?.process == entry.process ? entry.count - (current?.count ?? 0) : entry.count
             vector[entry.node] = entry
         }
         remove(message.id.origin)

@@ -21,7 +21,7 @@ public struct Datagram: Sendable, Equatable {
     /// The maximum content size in bytes. With all headers, a datagram stays below 1,280 bytes as long as
     /// node IDs are below 16,384 (1,279 bytes with a key). Every IPv6 path must carry that size unfragmented
     /// (RFC 8200, section 5), and nearly all IPv4 paths do.
-    public static let longest = 1_200
+    public static let maxContentBytes = 1_200
 
     /// The sending node.
     public var sender: NodeID
@@ -39,7 +39,7 @@ public struct Datagram: Sendable, Equatable {
 }
 
 /// The reason why a datagram was dropped. The sender gets no reply, because it may not be a cluster member.
-public enum DatagramRefusal: String, Error, Sendable, CaseIterable {
+public enum DatagramRejection: String, Error, Sendable, CaseIterable {
     /// The datagram has an invalid length or structure.
     case malformed
     /// The datagram has an unknown format version.
@@ -57,13 +57,13 @@ public enum DatagramRefusal: String, Error, Sendable, CaseIterable {
 }
 
 /// Encodes and authenticates a node's outgoing datagrams, and verifies incoming ones.
-public struct DatagramSeal: Sendable {
+public struct DatagramCodec: Sendable {
     private static let version: UInt8 = 1
     /// The maximum size of the header that precedes the content.
-    private static let longestHead = 32
+    private static let maxHeaderBytes = 32
 
     private let cluster: UInt64
-    private let own: NodeID
+    private let localID: NodeID
     /// The nodes whose datagrams are accepted.
     public var known: Set<NodeID>
     /// The cluster keys. The first one signs, and all are accepted, which allows key rotation. Without keys,
@@ -71,24 +71,25 @@ public struct DatagramSeal: Sendable {
     public var keys: [SharedKey]
 
     /// Creates a codec for the given cluster and its keys, if any. Only datagrams from `peers` are accepted.
-    public init(cluster: UInt64, own: NodeID, peers: [NodeID], keys: [SharedKey]) {
+    public init(cluster: UInt64, localID: NodeID, peers: [NodeID], keys: [SharedKey]) {
         self.cluster = cluster
-        self.own = own
+        self.localID = localID
         known = Set(peers)
         self.keys = keys
     }
 
     /// The maximum size of an encoded datagram, in bytes.
-    public static let longestDatagram = longestHead + Datagram.longest + 16
+    public static let maxDatagramBytes = maxHeaderBytes + Datagram.maxContentBytes + 16
 
     /// Encodes an outgoing datagram. The content must not exceed ``Datagram/maxContentBytes``.
     public func seal(_ content: [UInt8], for service: DatagramService, to receiver: NodeID) -> [UInt8] {
-        precondition(content.count <= Datagram.longest, "\(content.count) bytes do not fit one datagram")
-        var writer = ByteWriter(capacity: Self.longestHead + content.count + 16)
+        precondition(
+            content.count <= Datagram.maxContentBytes, "\(content.count) bytes do not fit one datagram")
+        var writer = ByteWriter(capacity: Self.maxHeaderBytes + content.count + 16)
         writer.byte(Self.version)
         writer.byte(keys.isEmpty ? 0 : 1)
         writer.fixed(cluster)
-        writer.counter(own)
+        writer.counter(localID)
         writer.counter(receiver)
         writer.byte(service.rawValue)
         writer.raw(content)
@@ -103,22 +104,22 @@ public struct DatagramSeal: Sendable {
     }
 
     /// Verifies and decodes an incoming datagram.
-    public func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRefusal) -> Datagram {
-        guard bytes.count <= Self.longestDatagram, let version = bytes.first else { throw .malformed }
+    public func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRejection) -> Datagram {
+        guard bytes.count <= Self.maxDatagramBytes, let version = bytes.first else { throw .malformed }
         guard version == Self.version else { throw .version }
-        let sealLength = keys.isEmpty ? 4 : 16
-        guard bytes.count > 1 + sealLength else { throw .malformed }
+        let tagLength = keys.isEmpty ? 4 : 16
+        guard bytes.count > 1 + tagLength else { throw .malformed }
         guard bytes[bytes.startIndex + 1] == (keys.isEmpty ? 0 : 1) else { throw .unsealed }
-        guard isWhole(unsafe bytes.span.bytes, sealLength: sealLength) else { throw .seal }
-        var reader = ByteReader(bytes.dropFirst(2).dropLast(sealLength))
+        guard verify(unsafe bytes.span.bytes, tagLength: tagLength) else { throw .seal }
+        var reader = ByteReader(bytes.dropFirst(2).dropLast(tagLength))
         guard let cluster = try? reader.fixed(UInt64.self), let sender = try? reader.counter(NodeID.self),
             let receiver = try? reader.counter(NodeID.self), let service = try? reader.byte()
         else { throw .malformed }
         return try accept(cluster, sender, receiver, service, reader.rest)
     }
 
-    private func isWhole(_ bytes: RawSpan, sealLength: Int) -> Bool {
-        let body = bytes.extracting(droppingLast: sealLength)
+    private func verify(_ bytes: RawSpan, tagLength: Int) -> Bool {
+        let body = bytes.extracting(droppingLast: tagLength)
         let seal = body.byteCount
         guard !keys.isEmpty else {
             let checksum = unsafe body.withUnsafeBytes { unsafe CRC32C.checksum($0) }
@@ -137,11 +138,11 @@ public struct DatagramSeal: Sendable {
     private func accept(
         _ cluster: UInt64, _ sender: NodeID, _ receiver: NodeID, _ service: UInt8,
         _ content: ArraySlice<UInt8>
-    ) throws(DatagramRefusal) -> Datagram {
+    ) throws(DatagramRejection) -> Datagram {
         guard cluster == self.cluster else { throw .cluster }
-        guard receiver == own, known.contains(sender) else { throw .misdirected }
+        guard receiver == localID, known.contains(sender) else { throw .misdirected }
         guard let service = DatagramService(rawValue: service) else { throw .service }
-        guard content.count <= Datagram.longest else { throw .malformed }
+        guard content.count <= Datagram.maxContentBytes else { throw .malformed }
         return Datagram(sender: sender, service: service, content: Array(content))
     }
 }

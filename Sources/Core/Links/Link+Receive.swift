@@ -12,10 +12,10 @@ extension Link {
         var frames: [LinkFrame] = []
         let header: LinkHeader
         do throws(ByteReaderError) {
-            guard payload.count <= Datagram.longest else { throw .malformed }
+            guard payload.count <= Datagram.maxContentBytes else { throw .malformed }
             header = try LinkHeader(from: &reader)
             while !reader.isAtEnd { frames.append(try LinkFrame(from: &reader, floor: header.floor)) }
-            guard isPossible(header) else { throw .malformed }
+            guard isPlausible(header) else { throw .malformed }
         } catch {
             counters.malformed += 1
             return
@@ -29,27 +29,29 @@ extension Link {
         counters.payloadsReceived += 1
         let isBound = header.target == incarnation
         if isBound {
-            if header.source != peer { meet(header.source, into: &effects) }
-            settle(header, at: now, into: &effects)
-            reception.skip(to: header.floor)
+            if header.source != peer { connect(header.source, into: &effects) }
+            handleAcknowledgements(header, at: now, into: &effects)
+            receiveWindow.skip(to: header.floor)
             deliverReleased(into: &effects)
-            if header.asks { acknowledgeAt = now }
+            if header.requestsAck { acknowledgeAt = now }
         } else {
             if header.target != 0 { counters.misaddressed += 1 }
-            greets = header.source
+            helloTarget = header.source
         }
         for frame in frames {
-            if !frame.message.rung.isAcknowledged {
+            if !frame.message.guarantee.isAcknowledged {
                 deliver(frame.message, into: &effects)
             } else if isBound {
-                take(frame, into: &effects)
+                handleReliable(frame, into: &effects)
             }
         }
-        if isBound, frames.contains(where: { $0.message.rung.isAcknowledged }) { noteReceived(at: now) }
+        if isBound, frames.contains(where: { $0.message.guarantee.isAcknowledged }) {
+            scheduleAcknowledgement(at: now)
+        }
     }
 
     /// Returns false if the header acknowledges a message that this process never sent to the peer's process.
-    private func isPossible(_ header: LinkHeader) -> Bool {
+    private func isPlausible(_ header: LinkHeader) -> Bool {
         guard header.target == incarnation else { return true }
         if let peer, header.source < peer { return true }
         let end = header.source == peer ? next : 1
@@ -61,36 +63,38 @@ extension Link {
     }
 
     /// Handles the first response from a process of the peer.
-    private mutating func meet(_ process: UInt64, into effects: inout [Effect]) {
+    private mutating func connect(_ process: UInt64, into effects: inout [Effect]) {
         let isRestart = peer != nil
         peer = process
         effects.append(.connected(isRestart ? .restarted : .answered, incarnation: process))
         guard isRestart else { return }
         if isPlanted(.restartKeepsNumbers) { return }
         counters.restarts += 1
-        counters.abandoned += UInt64(reception.heldCount)
+        counters.abandoned += UInt64(receiveWindow.heldCount)
         for number in base..<next {
             guard let slot = close(number) else { continue }
-            counters[slot.message.rung].lost += 1
+            counters[slot.message.guarantee].lost += 1
             effects.append(.lost(slot.message.number))
         }
         (base, next) = (1, 1)
-        reviewAt = .never
+        lossCheckAt = .never
         latestAcknowledged = Instant(nanoseconds: .min)
         (peerNext, floorAt, floorAttempts) = (1, .never, 0)
-        reception = Reception()
+        receiveWindow = ReceiveWindow()
         unacknowledged = 0
         acknowledgeAt = .never
     }
 
     /// Completes the messages that the header acknowledges.
-    private mutating func settle(_ header: LinkHeader, at now: Instant, into effects: inout [Effect]) {
-        var sample: Instant.Span?
+    private mutating func handleAcknowledgements(
+        _ header: LinkHeader, at now: Instant, into effects: inout [Effect]
+    ) {
+        var sample: Instant.TimeAmount?
         var bytes = 0
         func number(_ number: UInt64, _ link: inout Link) {
             guard let slot = link.close(number) else { return }
             bytes += slot.message.bytes.count
-            link.counters[slot.message.rung].acknowledged += 1
+            link.counters[slot.message.guarantee].acknowledged += 1
             effects.append(.acknowledged(slot.message.number))
             guard slot.attempts == 1 else { return }
             sample = now - slot.sent
@@ -100,64 +104,64 @@ extension Link {
         if peerNext >= base { (floorAt, floorAttempts) = (.never, 0) }
         var end = header.next
         if isPlanted(.linkBelievesTooMuch) { end = next }
-        if end > base { for place in base..<end { number(place, &self) } }
-        for (place, byte) in header.bitmap.enumerated() where byte != 0 {
+        if end > base { for index in base..<end { number(index, &self) } }
+        for (index, byte) in header.bitmap.enumerated() where byte != 0 {
             for bit in 0..<8 where byte >> UInt8(bit) & 1 == 1 {
-                let candidate = header.next + UInt64(place * 8 + bit)
+                let candidate = header.next + UInt64(index * 8 + bit)
                 if candidate >= base { number(candidate, &self) }
             }
         }
         guard bytes > 0 else { return }
-        if let sample { trips.note(sample) }
-        congestion.acknowledge(bytes, most: options.mostUnderWay)
-        raiseBase()
+        if let sample { rtt.record(sample) }
+        congestion.acknowledge(bytes, limit: options.maxInFlightBytes)
+        advanceBase()
         // A later message was acknowledged but the oldest one was not, so it may be lost.
-        if header.bitmap.contains(where: { $0 != 0 }) { review(at: now) }
+        if header.bitmap.contains(where: { $0 != 0 }) { detectLosses(at: now) }
     }
 
     /// Handles a perfect or FIFO message, and drops duplicates.
-    private mutating func take(_ frame: LinkFrame, into effects: inout [Effect]) {
+    private mutating func handleReliable(_ frame: LinkFrame, into effects: inout [Effect]) {
         let (number, message) = (frame.number, frame.message)
-        var isDuplicate = reception.has(number)
+        var isDuplicate = receiveWindow.has(number)
         if isPlanted(.linkDeliversTwice) { isDuplicate = false }
         if isDuplicate {
-            counters[message.rung].duplicates += 1
+            counters[message.guarantee].duplicates += 1
             acknowledgeAt = Instant(nanoseconds: .min)
             return
         }
-        let isInOrder = number == reception.next
-        if message.rung == .fifo, !isInOrder,
-            reception.heldBytes + message.bytes.count > options.mostHeldBytes
+        let isInOrder = number == receiveWindow.next
+        if message.guarantee == .fifo, !isInOrder,
+            receiveWindow.heldBytes + message.bytes.count > options.maxHeldBytes
         {
             counters.overflows += 1
             return
         }
-        if reception.isBelowHighest(number) { counters[message.rung].reordered += 1 }
-        reception.note(number)
-        var isDeliverable = message.rung == .perfect || isInOrder
+        if receiveWindow.isBelowHighest(number) { counters[message.guarantee].reordered += 1 }
+        receiveWindow.record(number)
+        var isDeliverable = message.guarantee == .perfect || isInOrder
         if isPlanted(.fifoDoesNotWait) { isDeliverable = true }
         if isDeliverable {
             deliver(message, into: &effects)
         } else {
-            reception.hold(message, as: number)
+            receiveWindow.hold(message, as: number)
         }
         if isInOrder { deliverReleased(into: &effects) }
     }
 
     private mutating func deliverReleased(into effects: inout [Effect]) {
-        for message in reception.release() { deliver(message, into: &effects) }
+        for message in receiveWindow.release() { deliver(message, into: &effects) }
     }
 
     private mutating func deliver(_ message: LinkMessage, into effects: inout [Effect]) {
-        counters[message.rung].delivered += 1
+        counters[message.guarantee].delivered += 1
         effects.append(.deliver(message))
     }
 
     /// Acknowledges every second payload and any gap immediately (RFC 5681, section 4.2). Otherwise the
     /// acknowledgement is delayed, so that it can be piggybacked.
-    private mutating func noteReceived(at now: Instant) {
+    private mutating func scheduleAcknowledgement(at now: Instant) {
         unacknowledged += 1
-        let isUrgent = unacknowledged >= 2 || reception.hasGap
+        let isUrgent = unacknowledged >= 2 || receiveWindow.hasGap
         acknowledgeAt = min(acknowledgeAt, isUrgent ? now : now + options.acknowledgementDelay)
     }
 }

@@ -11,12 +11,12 @@ public import Primitives
 /// messages share datagrams.
 public struct Link: Sendable {
     /// The maximum message size, in bytes.
-    public static let longestMessage = 1_024
+    public static let maxMessageBytes = 1_024
 
     /// With fewer messages in flight than the threshold, later acknowledgements can't reveal a loss, and the
     /// messages can't congest the link. Their timeout then starts doubling only after this many attempts, as
     /// with Linux's `tcp_thin_linear_timeouts`.
-    static let thin = 4, steadyAttempts = 6
+    static let thinStreamThreshold = 4, linearAttempts = 6
 
     /// An action for the owner to perform, or the outcome of a message, identified by the number that `send`
     /// returned.
@@ -26,7 +26,7 @@ public struct Link: Sendable {
         /// Deliver a message to the application.
         case deliver(LinkMessage)
         /// A perfect, FIFO or stubborn message was retransmitted. `attempts` includes the first transmission.
-        case repeated(UInt64, attempts: Int)
+        case retransmitted(UInt64, attempts: Int)
         /// The peer's process has received the message.
         case acknowledged(UInt64)
         /// The message expired. If it was sent, the peer may or may not have it; otherwise the peer will
@@ -41,7 +41,7 @@ public struct Link: Sendable {
 
     struct Outgoing: Sendable {
         var number: UInt64
-        var rung: LinkRung
+        var guarantee: DeliveryGuarantee
         var kind: UInt8
         var bytes: [UInt8]
         var expires: Instant
@@ -72,22 +72,22 @@ public struct Link: Sendable {
     /// The incarnation of the peer's process, or nil until it has responded to this one.
     public internal(set) var peer: UInt64?
 
-    var random: SeededGenerator
+    var random: SeededRandom
     var lastNumber: UInt64 = 0
     var waiting: [Outgoing] = []
     var waitingFrom = 0
-    var unbound: [Outgoing] = []
+    var fairLossQueue: [Outgoing] = []
     var stubborn: [Stubborn] = []
     /// The unacknowledged messages in `base..<next`, indexed by sequence number modulo the window size.
     var slots: [Slot?]
     var base: UInt64 = 1, next: UInt64 = 1
-    var openCount = 0, openBytes = 0
+    var inFlightCount = 0, inFlightBytes = 0
     var heldBytes = 0
-    var trips = RoundTrips()
+    var rtt = RTTEstimator()
     var congestion = CongestionWindow()
     /// The send time of the latest message that was acknowledged without a retransmission.
     var latestAcknowledged = Instant(nanoseconds: .min)
-    var reviewAt = Instant.never, expiryAt = Instant.never, stubbornAt = Instant.never
+    var lossCheckAt = Instant.never, expiryAt = Instant.never, stubbornAt = Instant.never
     var lostCount = 0
     /// The next sequence number that the peer expects. While it is below ``base``, the peer is waiting for
     /// expired messages.
@@ -95,11 +95,11 @@ public struct Link: Sendable {
     var floorAt = Instant.never
     var floorAttempts = 0
 
-    var reception = Reception()
+    var receiveWindow = ReceiveWindow()
     var unacknowledged = 0
     var acknowledgeAt = Instant.never
     /// The peer process that is owed a hello.
-    var greets: UInt64?
+    var helloTarget: UInt64?
     var helloAt = Instant(nanoseconds: .min)
     var hellos = 0
 
@@ -113,25 +113,25 @@ public struct Link: Sendable {
         precondition(incarnation > 0, "incarnation 0 is reserved")
         self.incarnation = incarnation
         self.options = options
-        random = SeededGenerator(seed: seed)
-        slots = [Slot?](repeating: nil, count: Reception.window)
+        random = SeededRandom(seed: seed)
+        slots = [Slot?](repeating: nil, count: ReceiveWindow.window)
     }
 
     /// Whether the peer's process has responded to this one. Perfect and FIFO messages wait until it has.
     public var state: LinkState { peer == nil ? .unknown : .connected }
 
     /// The smoothed round-trip time, or nil before the first sample.
-    public var roundTrip: Instant.Span? { trips.smoothed }
+    public var roundTrip: Instant.TimeAmount? { rtt.smoothed }
 
     /// The number and total size of the messages that are queued or in flight.
     public var load: (messages: Int, bytes: Int) {
-        (waiting.count - waitingFrom + unbound.count + stubborn.count + openCount, heldBytes)
+        (waiting.count - waitingFrom + fairLossQueue.count + stubborn.count + inFlightCount, heldBytes)
     }
 
     /// When ``wake(at:into:)`` must be called.
     public var deadline: Instant {
         var earliest = min(expiryAt, stubbornAt, acknowledgeAt, floorAt)
-        if openCount > 0 { earliest = min(earliest, reviewAt) }
+        if inFlightCount > 0 { earliest = min(earliest, lossCheckAt) }
         if peer == nil, waitingFrom < waiting.count { earliest = min(earliest, helloAt) }
         return earliest
     }
@@ -145,17 +145,18 @@ public struct Link: Sendable {
     ///     resent.
     /// - Throws: ``LinkRejection``. Only a counter has changed in that case.
     public mutating func send(
-        _ bytes: [UInt8], kind: UInt8, on rung: LinkRung, expires: Instant, at now: Instant
-    ) throws(LinkRefusal) -> UInt64 {
-        if let refusal = refusal(bytes.count, expires: expires, at: now) {
-            counters[rung].refused += 1
-            throw refusal
+        _ bytes: [UInt8], kind: UInt8, on guarantee: DeliveryGuarantee, expires: Instant, at now: Instant
+    ) throws(LinkRejection) -> UInt64 {
+        if let rejection = rejection(bytes.count, expires: expires, at: now) {
+            counters[guarantee].rejected += 1
+            throw rejection
         }
         lastNumber += 1
         heldBytes += bytes.count
-        let message = Outgoing(number: lastNumber, rung: rung, kind: kind, bytes: bytes, expires: expires)
-        switch rung {
-        case .fairLoss: unbound.append(message)
+        let message = Outgoing(
+            number: lastNumber, guarantee: guarantee, kind: kind, bytes: bytes, expires: expires)
+        switch guarantee {
+        case .fairLoss: fairLossQueue.append(message)
         case .stubborn:
             stubborn.append(Stubborn(message: message, due: now))
             stubbornAt = min(stubbornAt, now)
@@ -167,17 +168,17 @@ public struct Link: Sendable {
         return lastNumber
     }
 
-    private func refusal(_ count: Int, expires: Instant, at now: Instant) -> LinkRefusal? {
-        if count > Self.longestMessage { return .tooLong }
+    private func rejection(_ count: Int, expires: Instant, at now: Instant) -> LinkRejection? {
+        if count > Self.maxMessageBytes { return .tooLong }
         if expires <= now { return .expired }
         let load = load
-        return load.messages >= options.mostMessages || load.bytes + count > options.mostBytes ? .full : nil
+        return load.messages >= options.maxMessages || load.bytes + count > options.maxBytes ? .full : nil
     }
 
     /// Stops resending a stubborn message. Returns false if no such message is active.
     public mutating func stop(_ number: UInt64) -> Bool {
-        guard let place = stubborn.firstIndex(where: { $0.message.number == number }) else { return false }
-        heldBytes -= stubborn.remove(at: place).message.bytes.count
+        guard let index = stubborn.firstIndex(where: { $0.message.number == number }) else { return false }
+        heldBytes -= stubborn.remove(at: index).message.bytes.count
         return true
     }
 
@@ -185,26 +186,26 @@ public struct Link: Sendable {
     /// flush.
     public mutating func wake(at now: Instant, into effects: inout [Effect]) {
         if expiryAt <= now { expire(at: now, into: &effects) }
-        if openCount > 0, reviewAt <= now { review(at: now) }
+        if inFlightCount > 0, lossCheckAt <= now { detectLosses(at: now) }
     }
 
     // MARK: Helpers
 
-    func place(of number: UInt64) -> Int { Int(number % UInt64(Reception.window)) }
+    func slotIndex(of number: UInt64) -> Int { Int(number % UInt64(ReceiveWindow.window)) }
 
     /// Removes and returns an in-flight message that was acknowledged or abandoned.
     mutating func close(_ number: UInt64) -> Slot? {
-        guard let slot = slots[place(of: number)] else { return nil }
-        slots[place(of: number)] = nil
-        openCount -= 1
-        openBytes -= slot.message.bytes.count
+        guard let slot = slots[slotIndex(of: number)] else { return nil }
+        slots[slotIndex(of: number)] = nil
+        inFlightCount -= 1
+        inFlightBytes -= slot.message.bytes.count
         heldBytes -= slot.message.bytes.count
         if slot.isLost { lostCount -= 1 }
         return slot
     }
 
     /// Advances ``base`` to the oldest in-flight message.
-    mutating func raiseBase() {
-        while base < next, slots[place(of: base)] == nil { base += 1 }
+    mutating func advanceBase() {
+        while base < next, slots[slotIndex(of: base)] == nil { base += 1 }
     }
 }

@@ -5,14 +5,14 @@ internal import Primitives
 /// The header that precedes the messages in a payload.
 struct LinkHeader: Equatable {
     private static let version: UInt8 = 1
-    private static let asking: UInt8 = 0x80
+    private static let ackRequestFlag: UInt8 = 0x80
     /// The exclusive upper bound on sequence numbers, which prevents arithmetic overflow.
     private static let bound: UInt64 = 1 << 62
     /// The size of a header with a full bitmap.
-    static let longest = 1 + 8 + 8 + 9 + 9 + 1 + Reception.window / 8
+    static let maxBytes = 1 + 8 + 8 + 9 + 9 + 1 + ReceiveWindow.window / 8
 
     /// Whether the sender requests an acknowledgement even though the payload has no messages.
-    var asks: Bool
+    var requestsAck: Bool
     /// The incarnations of the sender and the receiver. The latter is 0 if the sender does not know it.
     var source, target: UInt64
     /// The sender will not send any sequence number below this one again.
@@ -26,28 +26,28 @@ struct LinkHeader: Equatable {
 
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let first = try reader.byte()
-        guard first & ~Self.asking == Self.version else { throw .malformed }
-        asks = first & Self.asking != 0
+        guard first & ~Self.ackRequestFlag == Self.version else { throw .malformed }
+        requestsAck = first & Self.ackRequestFlag != 0
         source = try reader.fixed()
         target = try reader.fixed()
         floor = try reader.varint()
         next = try reader.varint()
         bitmap = try reader.raw(Int(try reader.byte()))
         guard source > 0, (1..<Self.bound).contains(floor), (1..<Self.bound).contains(next),
-            bitmap.count <= Reception.window / 8
+            bitmap.count <= ReceiveWindow.window / 8
         else { throw .malformed }
     }
 
     static func write(
-        asks: Bool, source: UInt64, target: UInt64, floor: UInt64, _ reception: Reception,
+        requestsAck: Bool, source: UInt64, target: UInt64, floor: UInt64, _ receiveWindow: ReceiveWindow,
         to writer: inout ByteWriter
     ) {
-        writer.byte(asks ? version | asking : version)
+        writer.byte(requestsAck ? version | ackRequestFlag : version)
         writer.fixed(source)
         writer.fixed(target)
         writer.varint(floor)
-        writer.varint(reception.next)
-        reception.writeBitmap(to: &writer)
+        writer.varint(receiveWindow.next)
+        receiveWindow.writeBitmap(to: &writer)
     }
 }
 
@@ -58,30 +58,31 @@ struct LinkFrame: Equatable {
     var message: LinkMessage
 
     init(from reader: inout ByteReader, floor: UInt64) throws(ByteReaderError) {
-        guard let rung = LinkRung(rawValue: try reader.byte()) else { throw .malformed }
+        guard let guarantee = DeliveryGuarantee(rawValue: try reader.byte()) else { throw .malformed }
         let kind = try reader.byte()
-        switch rung {
+        switch guarantee {
         case .fairLoss: number = 0
         case .stubborn: number = try reader.varint()
         case .perfect, .fifo:
             let above = try reader.varint()
-            guard above < UInt64(Reception.window) else { throw .malformed }
+            guard above < UInt64(ReceiveWindow.window) else { throw .malformed }
             number = floor + above
         }
         let bytes = try reader.sized()
-        guard bytes.count <= Link.longestMessage else { throw .malformed }
-        message = LinkMessage(rung: rung, kind: kind, bytes: bytes)
+        guard bytes.count <= Link.maxMessageBytes else { throw .malformed }
+        message = LinkMessage(guarantee: guarantee, kind: kind, bytes: bytes)
     }
 
     static func write(
-        _ rung: LinkRung, kind: UInt8, place: UInt64, _ bytes: [UInt8], to writer: inout ByteWriter
+        _ guarantee: DeliveryGuarantee, kind: UInt8, offset: UInt64, _ bytes: [UInt8],
+        to writer: inout ByteWriter
     ) {
-        writer.byte(rung.rawValue)
+        writer.byte(guarantee.rawValue)
         writer.byte(kind)
-        if rung != .fairLoss { writer.varint(place) }
+        if guarantee != .fairLoss { writer.varint(offset) }
         writer.sized(bytes)
     }
 
     /// Returns the maximum size of a frame with `count` bytes of content.
-    static func longest(_ count: Int) -> Int { 2 + 10 + 2 + count }
+    static func maxBytes(_ count: Int) -> Int { 2 + 10 + 2 + count }
 }

@@ -4,7 +4,7 @@ public import Primitives
 
 /// The delivery guarantee for a message on a link (Cachin, Guerraoui and Rodrigues, sections 2.4.2 to 2.4.4
 /// and 3.9.2). Each one builds on the previous one.
-public enum LinkRung: UInt8, Sendable, CaseIterable {
+public enum DeliveryGuarantee: UInt8, Sendable, CaseIterable {
     /// Sent once. The message may be lost, duplicated or delayed.
     case fairLoss = 0
     /// Resent until it expires or is stopped. The message is delivered at least once, and usually many times.
@@ -15,13 +15,13 @@ public enum LinkRung: UInt8, Sendable, CaseIterable {
     case fifo = 3
 
     /// Whether the receiver acknowledges it and drops duplicates.
-    public var isAcknowledged: Bool { rawValue >= LinkRung.perfect.rawValue }
+    public var isAcknowledged: Bool { rawValue >= DeliveryGuarantee.perfect.rawValue }
 }
 
 /// A message received over a link.
 public struct LinkMessage: Equatable, Sendable {
     /// The guarantee with which it was sent.
-    public var rung: LinkRung
+    public var guarantee: DeliveryGuarantee
     /// Identifies the handler. The values are defined by the link's users.
     public var kind: UInt8
     /// The content, as a slice of the received payload.
@@ -29,7 +29,7 @@ public struct LinkMessage: Equatable, Sendable {
 }
 
 /// The reason why a message can't be sent.
-public enum LinkRefusal: Error, Equatable, Sendable {
+public enum LinkRejection: Error, Equatable, Sendable {
     /// The message exceeds ``Link/maxMessageBytes``.
     case tooLong
     /// The send queue is full, because the peer is slow, distant or down.
@@ -41,25 +41,25 @@ public enum LinkRefusal: Error, Equatable, Sendable {
 /// The settings of a ``Link``.
 public struct LinkOptions: Sendable, Equatable {
     /// The maximum number and total size of the messages that are queued or in flight.
-    public var mostMessages = 4_096, mostBytes = 1 << 20
+    public var maxMessages = 4_096, maxBytes = 1 << 20
     /// The maximum number of bytes in flight.
-    public var mostUnderWay = 128 << 10
+    public var maxInFlightBytes = 128 << 10
     /// The maximum total size of the buffered messages that arrived out of order.
-    public var mostHeldBytes = 256 << 10
+    public var maxHeldBytes = 256 << 10
     /// The retransmission timeout before the first round trip has been measured.
-    public var firstTimeout = Instant.Span.milliseconds(200)
+    public var initialTimeout = Instant.TimeAmount.milliseconds(200)
     /// The bounds of the retransmission timeout. RFC 6298 recommends at least one second, which would be a
     /// hundred round trips within a data centre.
-    public var shortestTimeout = Instant.Span.milliseconds(20), longestTimeout = Instant.Span.seconds(2)
+    public var minTimeout = Instant.TimeAmount.milliseconds(20), maxTimeout = Instant.TimeAmount.seconds(2)
     /// How long an acknowledgement waits for an outgoing message to piggyback on.
-    public var acknowledgementDelay = Instant.Span.milliseconds(2)
+    public var acknowledgementDelay = Instant.TimeAmount.milliseconds(2)
 
     /// Creates the default options.
     public init() {}
 }
 
 /// The message counters for one delivery guarantee.
-public struct RungCounters: Sendable, Equatable {
+public struct DeliveryCounters: Sendable, Equatable {
     /// First transmissions, and retransmissions.
     public var sent: UInt64 = 0, retransmitted: UInt64 = 0
     /// Messages that the peer acknowledged.
@@ -72,12 +72,13 @@ public struct RungCounters: Sendable, Equatable {
     /// Duplicates that were dropped, and messages that arrived out of order.
     public var duplicates: UInt64 = 0, reordered: UInt64 = 0
     /// Messages that `send` rejected.
-    public var refused: UInt64 = 0
+    public var rejected: UInt64 = 0
 }
 
 /// The counters of one link.
 public struct LinkCounters: Sendable, Equatable {
-    private var rungs = [RungCounters](repeating: RungCounters(), count: LinkRung.allCases.count)
+    private var byGuarantee = [DeliveryCounters](
+        repeating: DeliveryCounters(), count: DeliveryGuarantee.allCases.count)
     /// Payloads sent and received.
     public var payloadsSent: UInt64 = 0, payloadsReceived: UInt64 = 0
     /// Malformed payloads.
@@ -95,8 +96,8 @@ public struct LinkCounters: Sendable, Equatable {
     public init() {}
 
     /// The counters for one delivery guarantee.
-    public subscript(rung: LinkRung) -> RungCounters {
-        get { rungs[Int(rung.rawValue)] }
-        _modify { yield &rungs[Int(rung.rawValue)] }
+    public subscript(guarantee: DeliveryGuarantee) -> DeliveryCounters {
+        get { byGuarantee[Int(guarantee.rawValue)] }
+        _modify { yield &byGuarantee[Int(guarantee.rawValue)] }
     }
 }

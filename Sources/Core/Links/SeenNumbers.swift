@@ -9,9 +9,9 @@ struct SeenNumbers: Sendable {
 
     /// Records a number, and returns false if it was already seen. If more than `limit` numbers lie beyond a
     /// gap, the gap is treated as seen, so a message may be skipped but is never accepted twice.
-    mutating func insert(_ number: UInt64, most: Int) -> Bool {
+    mutating func insert(_ number: UInt64, limit: Int) -> Bool {
         guard number > floor, beyond.insert(number).inserted else { return false }
-        if beyond.count > most, let least = beyond.min() { floor = least - 1 }
+        if beyond.count > limit, let minimum = beyond.min() { floor = minimum - 1 }
         while beyond.remove(floor + 1) != nil { floor += 1 }
         return true
     }
@@ -20,7 +20,7 @@ struct SeenNumbers: Sendable {
 /// The sequence numbers seen, by kind, origin and process.
 struct SeenMessages: Sendable {
     /// The number of processes remembered per node.
-    static let mostProcesses = 4
+    static let maxProcesses = 4
 
     private struct Stream: Hashable {
         var kind: BroadcastKind
@@ -33,19 +33,19 @@ struct SeenMessages: Sendable {
 
     private var streams: [Stream: [(process: UInt64, numbers: SeenNumbers)]] = [:]
 
-    mutating func note(_ id: BroadcastID, most: Int) -> Verdict {
+    mutating func record(_ id: BroadcastID, limit: Int) -> Verdict {
         let stream = Stream(kind: id.kind, origin: id.origin)
         var processes = streams[stream, default: []]
         defer { streams[stream] = processes }
-        var place = processes.firstIndex { $0.process >= id.process } ?? processes.count
-        if place == processes.count || processes[place].process != id.process {
-            processes.insert((id.process, SeenNumbers()), at: place)
-            if processes.count > Self.mostProcesses {
+        var index = processes.firstIndex { $0.process >= id.process } ?? processes.count
+        if index == processes.count || processes[index].process != id.process {
+            processes.insert((id.process, SeenNumbers()), at: index)
+            if processes.count > Self.maxProcesses {
                 processes.removeFirst()
-                guard place > 0 else { return .late }
-                place -= 1
+                guard index > 0 else { return .late }
+                index -= 1
             }
         }
-        return processes[place].numbers.insert(id.number, most: most) ? .new : .duplicate
+        return processes[index].numbers.insert(id.number, limit: limit) ? .new : .duplicate
     }
 }

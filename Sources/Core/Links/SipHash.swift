@@ -12,8 +12,9 @@ public struct SharedKey: Sendable, Equatable {
         let digits = Array(text.utf8)
         guard digits.count == 32 else { return nil }
         var bytes: [UInt8] = []
-        for place in stride(from: 0, to: 32, by: 2) {
-            guard let high = Self.value(of: digits[place]), let low = Self.value(of: digits[place + 1]) else {
+        for offset in stride(from: 0, to: 32, by: 2) {
+            guard let high = Self.value(of: digits[offset]), let low = Self.value(of: digits[offset + 1])
+            else {
                 return nil
             }
             bytes.append(high << 4 | low)
@@ -49,16 +50,16 @@ public struct SharedKey: Sendable, Equatable {
     /// Returns the authentication tag of a message.
     func tag(of message: RawSpan) -> (UInt64, UInt64) {
         var state = SipState(low, high)
-        var place = 0
-        while message.byteCount - place >= 8 {
-            state.absorb(littleEndian(message, at: place, UInt64.self))
-            place += 8
+        var offset = 0
+        while message.byteCount - offset >= 8 {
+            state.absorb(littleEndian(message, at: offset, UInt64.self))
+            offset += 8
         }
         var last = UInt64(message.byteCount & 0xff) << 56
         var shift: UInt64 = 0
-        while place < message.byteCount {
-            last |= UInt64(littleEndian(message, at: place, UInt8.self)) << shift
-            place += 1
+        while offset < message.byteCount {
+            last |= UInt64(littleEndian(message, at: offset, UInt8.self)) << shift
+            offset += 1
             shift += 8
         }
         state.absorb(last)
@@ -69,10 +70,10 @@ public struct SharedKey: Sendable, Equatable {
 /// Loads a little-endian integer. Traps if it is out of bounds.
 @inline(__always)
 func littleEndian<Number: FixedWidthInteger & BitwiseCopyable>(
-    _ bytes: RawSpan, at place: Int, _: Number.Type
+    _ bytes: RawSpan, at offset: Int, _: Number.Type
 ) -> Number {
     // This is safe, because every bit pattern is a valid integer.
-    Number(littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: place, as: Number.self))
+    Number(littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: Number.self))
 }
 
 private struct SipState {

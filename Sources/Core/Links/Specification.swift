@@ -47,7 +47,7 @@ public enum LinkCause: String, SpecifiedCause {
     }
 }
 
-extension LinkRung: SpecifiedMessage {
+extension DeliveryGuarantee: SpecifiedMessage {
     /// The name shown in API responses.
     public var name: String {
         switch self {
@@ -76,5 +76,5 @@ extension AlgorithmSpecification {
         subject: "this node's end of the link to each peer",
         source:
             "Cachin, Guerraoui and Rodrigues, Reliable and Secure Distributed Programming, 2011 (2.4, 3.9)",
-        causes: LinkCause.self, messages: LinkRung.self)
+        causes: LinkCause.self, messages: DeliveryGuarantee.self)
 }

@@ -14,8 +14,8 @@ struct BatchWindow {
     /// Records a batch. Returns false if it is a duplicate or older than the window.
     mutating func insert(_ batch: UInt64, of incarnation: UInt64) -> Bool {
         if processes.last?.incarnation != incarnation {
-            if let place = processes.firstIndex(where: { $0.incarnation == incarnation }) {
-                processes.append(processes.remove(at: place))
+            if let index = processes.firstIndex(where: { $0.incarnation == incarnation }) {
+                processes.append(processes.remove(at: index))
             } else {
                 processes.append(Process(incarnation: incarnation))
                 if processes.count > Self.processLimit { processes.removeFirst() }
@@ -48,20 +48,20 @@ struct BatchWindow {
             } else if newest - batch >= 1024 {
                 return false
             }
-            let (word, bit) = Self.place(of: batch)
+            let (word, bit) = Self.bitPosition(of: batch)
             guard seen[word] & bit == 0 else { return false }
             seen[word] |= bit
             return true
         }
 
         private mutating func clear(_ batch: UInt64) {
-            let (word, bit) = Self.place(of: batch)
+            let (word, bit) = Self.bitPosition(of: batch)
             seen[word] &= ~bit
         }
 
-        private static func place(of batch: UInt64) -> (word: Int, bit: UInt64) {
-            let place = Int(batch % 1024)
-            return (place / 64, 1 << UInt64(place % 64))
+        private static func bitPosition(of batch: UInt64) -> (word: Int, bit: UInt64) {
+            let index = Int(batch % 1024)
+            return (index / 64, 1 << UInt64(index % 64))
         }
     }
 }

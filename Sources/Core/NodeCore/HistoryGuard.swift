@@ -8,7 +8,7 @@ public import Wire
 /// merge two such logs without noticing.
 struct HistoryGuard: Sendable {
     /// How long the node still counts as having a leader after the last contact.
-    static let leaderTimeout = Instant.Span.seconds(3)
+    static let leaderTimeout = Instant.TimeAmount.seconds(3)
 
     /// The members that were last seen with another history.
     fileprivate(set) var foreignPeers: [NodeID] = []
@@ -24,7 +24,7 @@ struct HistoryGuard: Sendable {
     fileprivate var contradicted: HistoryID?
 
     /// The peers that list this node's disk among their cluster's bootstrap members.
-    var cofounders: Set<NodeID> = []
+    var bootstrapPeers: Set<NodeID> = []
 
     var isEmpty: Bool {
         foreignPeers.isEmpty && foreignLeader == nil && claimant == nil && contradicted == nil
@@ -57,7 +57,7 @@ extension Node {
         if replica.keyspace.history.id == nil, let id = envelope.history.id ?? envelope.unappliedHistoryID,
             id == historyGuard.contradicted || contradictsLog(envelope, of: id)
         {
-            noteForeignHistory(of: envelope.from)
+            recordForeignHistory(of: envelope.from)
             historyGuard.contradicted = id
             return true
         }
@@ -67,20 +67,20 @@ extension Node {
 
     /// Whether a peer that addresses this node has another history; records the peer if it has.
     public mutating func rejects(_ stamp: HistoryStamp, of peer: NodeID, isLeader: Bool = false) -> Bool {
-        let isClaim = linkPlace(peer) == nil && replica.raft.configuration.voters == [own]
+        let isClaim = linkIndex(peer) == nil && replica.raft.configuration.voters == [localID]
         guard isForeign(stamp, isClaim: isClaim) else { return false }
         if isPlanted(.acceptsForeignHistory) { return false }
         // A restore is deliberate, so remnants of the old cluster can't stop it unless they still have a
         // leader.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
         if isLeader { historyGuard.foreignLeader = peer }
-        noteForeignHistory(of: peer)
+        recordForeignHistory(of: peer)
         return true
     }
 
     /// Records that a peer has rejected this node's history.
-    public mutating func noteForeignHistory(of peer: NodeID) {
-        guard linkPlace(peer) != nil, !historyGuard.foreignPeers.contains(peer) else { return }
+    public mutating func recordForeignHistory(of peer: NodeID) {
+        guard linkIndex(peer) != nil, !historyGuard.foreignPeers.contains(peer) else { return }
         historyGuard.foreignPeers.append(peer)
     }
 
@@ -106,7 +106,7 @@ extension Node {
             // survivor that lacks committed entries. A node with any entry must vote: it may be a member that
             // crashed before it applied anything.
             return envelope.isFromLeader || envelope.history.id == nil || replica.raft.lastIndex > .zero
-                || historyGuard.cofounders.contains(envelope.from)
+                || historyGuard.bootstrapPeers.contains(envelope.from)
         }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
@@ -150,7 +150,7 @@ extension Node {
         if peer == HistoryStamp() { return false }
         if peer.origin != stamp.origin { return applied > .zero || stamp.origin != nil }
         guard let id = peer.id else { return false }
-        if let own = stamp.id { return own != id }
+        if let localHistory = stamp.id { return localHistory != id }
         return applied >= peer.since || isClaim
     }
 }

@@ -8,13 +8,13 @@ extension Node {
     /// Sends this iteration's messages to the peers: in responses to their requests if possible, otherwise in
     /// new requests.
     mutating func exchange(at now: Instant) {
-        for place in links.indices {
-            while let (request, messages, batch) = links[place].nextAnswer(durable: durable, at: now) {
-                let envelope = envelope(messages, batch, to: links[place].id)
-                pending.append(.answer(request.id, envelope, wantsJSON: request.wantsJSON))
+        for index in links.indices {
+            while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
+                let envelope = envelope(messages, batch, to: links[index].id)
+                pending.append(.respond(request.id, envelope, wantsJSON: request.wantsJSON))
             }
-            while let (messages, batch) = links[place].nextBatch(at: now) {
-                let envelope = envelope(messages, batch, to: links[place].id)
+            while let (messages, batch) = links[index].nextBatch(at: now) {
+                let envelope = envelope(messages, batch, to: links[index].id)
                 pending.append(.post(envelope))
             }
         }
@@ -25,7 +25,8 @@ extension Node {
         _ messages: [PeerMessage], _ batch: UInt64, to peer: NodeID
     ) -> Envelope {
         var envelope = Envelope(
-            cluster: cluster, from: own, to: peer, incarnation: incarnation, batch: batch, messages: messages)
+            cluster: cluster, from: localID, to: peer, incarnation: incarnation, batch: batch,
+            messages: messages)
         envelope.level = replica.keyspace.agreedLevel
         envelope.history = replica.keyspace.history
         if envelope.history.id == nil, let unapplied = replica.unappliedIdentity() {
@@ -38,27 +39,27 @@ extension Node {
 
     /// Records that the caller deliberately dropped a batch or its response, so that the node stops waiting
     /// for it. Does nothing for an unknown peer.
-    public mutating func lose(_ batch: UInt64, to peer: NodeID, isCut: Bool) {
-        guard let place = linkPlace(peer) else { return }
-        links[place].lost(batch, isCut: isCut)
+    public mutating func dropBatch(_ batch: UInt64, to peer: NodeID, isPartitioned: Bool) {
+        guard let index = linkIndex(peer) else { return }
+        links[index].lost(batch, isPartitioned: isPartitioned)
     }
 
-    mutating func take(
+    mutating func handle(
         request id: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool, _ now: Instant, _ wall: WallTime
     ) {
-        guard let place = linkPlace(envelope.from) else { return }
-        take(envelope, link: place, now, wall)
-        links[place].hold(PeerLink.Held(id: id, since: now, releaseAfter: .max, wantsJSON: wantsJSON))
+        guard let index = linkIndex(envelope.from) else { return }
+        handle(envelope, link: index, now, wall)
+        links[index].hold(PeerLink.HeldRequest(id: id, since: now, releaseAfter: .max, wantsJSON: wantsJSON))
     }
 
-    mutating func take(_ envelope: Envelope, link place: Int, _ now: Instant, _ wall: WallTime) {
+    mutating func handle(_ envelope: Envelope, link index: Int, _ now: Instant, _ wall: WallTime) {
         var isOwnCluster = envelope.cluster == cluster
         if isPlanted(.heedsOtherClusters) { isOwnCluster = true }
-        guard isOwnCluster, envelope.to == own, envelope.from == links[place].id,
+        guard isOwnCluster, envelope.to == localID, envelope.from == links[index].id,
             acceptsHistory(of: envelope),
-            links[place].note(envelope, at: now)
+            links[index].record(envelope, at: now)
         else { return }
-        for message in envelope.messages where !links[place].isOutdated(message, of: envelope.batch) {
+        for message in envelope.messages where !links[index].isStale(message, of: envelope.batch) {
             if case .digest(let message) = message {
                 receive(message, from: envelope.from, now, wall)
             } else {

@@ -8,12 +8,12 @@ struct Rejoining: Sendable {
     /// The caller's tokens count up from 1.
     static let token = UInt64.max
     /// How long to wait for the entry before requesting another, because the request may be lost.
-    static let patience = Instant.Span.seconds(2)
+    static let retryInterval = Instant.TimeAmount.seconds(2)
     /// How long a late entry still counts. A node that always lags would not get one sooner.
-    static let memory = Instant.Span.seconds(120)
+    static let proposalTimeout = Instant.TimeAmount.seconds(120)
 
     /// When to request the next entry.
-    var askAt = Instant.zero
+    var nextRequest = Instant.zero
     /// The number of entries requested.
     var count: UInt64 = 0
     /// The index up to which the log must be durable: the applied index when the entry was applied.
@@ -23,30 +23,30 @@ struct Rejoining: Sendable {
 extension Node {
     /// Proposes an entry that changes nothing. Once the node has applied it, the node has every entry that it
     /// ever acknowledged: see `Consensus.docc/Consensus.md`.
-    mutating func askForProof(_ now: Instant, _ wall: WallTime) {
-        guard var state = rejoining, state.proof == nil, state.askAt <= now else { return }
+    mutating func requestProof(_ now: Instant, _ wall: WallTime) {
+        guard var state = rejoining, state.proof == nil, state.nextRequest <= now else { return }
         state.count += 1
-        state.askAt = now + Rejoining.patience
+        state.nextRequest = now + Rejoining.retryInterval
         rejoining = state
         let id = RequestID(high: UInt64(bitPattern: wall.milliseconds) << 16, low: incarnation &+ state.count)
         // Compacting to revision zero is always rejected when it is applied.
         var write = Write(
             token: Rejoining.token, requestID: id, operation: .compact(.zero),
-            deadline: now + Rejoining.memory)
-        write.isOwn = true
+            deadline: now + Rejoining.proposalTimeout)
+        write.isInternal = true
         step(.write(write), now, wall)
     }
 
     /// Handles the result of the node's own proposal. Returns false for any other effect.
-    mutating func takesProof(_ effect: ReplicaEffect, at now: Instant) -> Bool {
+    mutating func handleProof(_ effect: ReplicaEffect, at now: Instant) -> Bool {
         switch effect {
-        case .answered(Rejoining.token, _, _): rejoining?.proof = replica.keyspace.appliedIndex
-        case .refused(Rejoining.token, let id, _):
+        case .applied(Rejoining.token, _, _): rejoining?.proof = replica.keyspace.appliedIndex
+        case .rejected(Rejoining.token, let id, _):
             // A snapshot does not complete pending writes, but it records which requests it includes.
             if case .known = replica.keyspace.state(of: .id(id)) {
                 rejoining?.proof = replica.keyspace.appliedIndex
             } else {
-                rejoining?.askAt = now + .milliseconds(100)
+                rejoining?.nextRequest = now + .milliseconds(100)
             }
         default: return false
         }
@@ -59,15 +59,15 @@ extension Node {
     }
 
     /// Records that a peer knows this entry to be committed.
-    mutating func hear(_ committed: LogPosition, at now: Instant, wall: WallTime) {
+    mutating func recordCommitted(_ committed: LogPosition, at now: Instant, wall: WallTime) {
         // The peer may be left over from an earlier restore of this backup, and would block every election.
         guard !replica.keyspace.history.isPendingRestore else { return }
         step(.committedElsewhere(committed), now, wall)
     }
 
     /// Makes the node abstain, because `peer` has shown that it lost state.
-    public mutating func forget(as peer: NodeID, at now: Instant, wall: WallTime) {
-        step(.forgetful(peer), now, wall)
+    public mutating func handleStateLost(reportedBy peer: NodeID, at now: Instant, wall: WallTime) {
+        step(.stateLost(peer), now, wall)
     }
 
     /// Whether the log is durable up to the proof entry. The node may then vote again, once that is recorded
@@ -80,9 +80,9 @@ extension Node {
     }
 
     /// Lets the node vote. The data directory must already record this.
-    public mutating func entitle(at now: Instant, wall: WallTime) {
+    public mutating func becomeEligible(at now: Instant, wall: WallTime) {
         guard !isRemoved else { return }
         rejoining = nil
-        step(.entitled, now, wall)
+        step(.becameEligible, now, wall)
     }
 }

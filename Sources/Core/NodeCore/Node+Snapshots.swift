@@ -11,47 +11,47 @@ struct SnapshotFetch: Sendable {
     /// Whether any part has arrived.
     var hasBegun = false
     /// Whether all parts have arrived.
-    var isWhole = false
+    var isComplete = false
     /// Whether the next part has yet to be requested.
-    var isResting = false
+    var needsNextRequest = false
 }
 
 /// How long a node waits for a part of a snapshot before it restarts the fetch. The timeout doubles each time
 /// that no part arrived, so that a slow link eventually succeeds.
-struct FetchPatience: Sendable {
-    static let least = Instant.Span.seconds(5)
+struct FetchTimeout: Sendable {
+    static let minimum = Instant.TimeAmount.seconds(5)
     /// Equal to the transport's timeout.
-    static let most = Instant.Span.seconds(30)
+    static let maximum = Instant.TimeAmount.seconds(30)
 
-    private(set) var span = least
+    private(set) var duration = minimum
 
-    mutating func grow() { span = min(span * 2, Self.most) }
-    mutating func reset() { span = Self.least }
+    mutating func grow() { duration = min(duration * 2, Self.maximum) }
+    mutating func reset() { duration = Self.minimum }
 }
 
 extension Node {
     mutating func fetch(
         _ reference: SnapshotReference, from source: NodeID, _ now: Instant, _ wall: WallTime
     ) {
-        guard linkPlace(source) != nil else { return step(.snapshotFailed(reference), now, wall) }
+        guard linkIndex(source) != nil else { return step(.snapshotFailed(reference), now, wall) }
         if let fetching {
             if fetching.reference == reference { return }
             pending.append(.cancelFetch(id: fetching.id))
         }
         lastFetch += 1
-        fetching = SnapshotFetch(id: lastFetch, reference: reference, deadline: now + fetchPatience.span)
+        fetching = SnapshotFetch(id: lastFetch, reference: reference, deadline: now + fetchTimeout.duration)
         pending.append(.checkpoint(.beginReceiving(reference)))
         pending.append(.fetch(id: lastFetch, reference, from: source))
     }
 
     /// Handles a received part.
-    mutating func takePart(_ id: UInt64, offset: UInt64, _ bytes: [UInt8], isLast: Bool, _ now: Instant) {
+    mutating func handlePart(_ id: UInt64, offset: UInt64, _ bytes: [UInt8], isLast: Bool, _ now: Instant) {
         guard let fetch = fetching, fetch.id == id else { return }
         // After the last part only the disk remains, so there is no timeout.
         fetching?.hasBegun = true
-        fetching?.isWhole = isLast
-        fetching?.isResting = !isLast
-        fetching?.deadline = isLast ? .never : now + fetchPatience.span
+        fetching?.isComplete = isLast
+        fetching?.needsNextRequest = !isLast
+        fetching?.deadline = isLast ? .never : now + fetchTimeout.duration
         pending.append(
             .checkpoint(.receive(fetch.reference, offset: offset, bytes: bytes, isLast: isLast)))
     }
@@ -59,18 +59,18 @@ extension Node {
     /// Returns the fetch whose next part should be requested now, if any. While the disk is behind, the fetch
     /// and its timeout are paused.
     public mutating func paceFetch(isDiskBehind: Bool, at now: Instant) -> UInt64? {
-        guard let fetch = fetching, fetch.isResting else { return nil }
-        fetching?.isResting = isDiskBehind
-        fetching?.deadline = isDiskBehind ? .never : now + fetchPatience.span
+        guard let fetch = fetching, fetch.needsNextRequest else { return nil }
+        fetching?.needsNextRequest = isDiskBehind
+        fetching?.deadline = isDiskBehind ? .never : now + fetchTimeout.duration
         return isDiskBehind ? nil : fetch.id
     }
 
     /// Aborts a fetch that has timed out, because the request or its response was probably lost. The leader
     /// will send the snapshot reference again.
-    mutating func giveUpLateFetch(_ now: Instant, _ wall: WallTime) {
+    mutating func expireFetch(_ now: Instant, _ wall: WallTime) {
         guard let fetch = fetching, fetch.deadline <= now else { return }
         // If parts had arrived, a message was lost. If none had, the fetch may need more time.
-        if !fetch.hasBegun { fetchPatience.grow() }
+        if !fetch.hasBegun { fetchTimeout.grow() }
         fetching = nil
         pending.append(.cancelFetch(id: fetch.id))
         step(.snapshotFailed(fetch.reference), now, wall)
@@ -79,19 +79,19 @@ extension Node {
     private mutating func endFetch(of reference: SnapshotReference) {
         // A newer fetch may have started, whose result Raft still needs.
         guard let fetch = fetching, fetch.reference == reference else { return }
-        if !fetch.isWhole { pending.append(.cancelFetch(id: fetch.id)) }
+        if !fetch.isComplete { pending.append(.cancelFetch(id: fetch.id)) }
         fetching = nil
     }
 
-    mutating func take(_ report: CheckpointReport, _ now: Instant, _ wall: WallTime) {
+    mutating func handle(_ report: CheckpointReport, _ now: Instant, _ wall: WallTime) {
         switch report {
         case .written(let reference, let cutBelow, _, _):
-            pending.append(.log(.cut(below: cutBelow, reference)))
+            pending.append(.log(.compact(below: cutBelow, reference)))
         case .failed: step(.checkpointFailed, now, wall)
         case .damaged(let position, _): step(.checkpointDamaged(position), now, wall)
         case .snapshotLoaded(let keyspace, let reference):
             endFetch(of: reference)
-            fetchPatience.reset()
+            fetchTimeout.reset()
             step(.snapshotLoaded(keyspace, reference), now, wall)
         case .snapshotFailed(let reference, _):
             endFetch(of: reference)

@@ -15,7 +15,7 @@ public struct Node: Sendable {
     /// The cluster that it belongs to.
     public let cluster: ClusterID
     /// This node's ID.
-    public let own: NodeID
+    public let localID: NodeID
     /// Differs each time the process starts.
     public let incarnation: UInt64
     /// The replicated state.
@@ -30,12 +30,12 @@ public struct Node: Sendable {
     private var persisting: (sequence: UInt64, since: Instant) = (0, .never)
     private var isStalled = false
     /// When a leader next checks whether its link is saturated.
-    var looksAtLineAt = Instant.zero
+    var nextLinkCheck = Instant.zero
 
     /// The number of times that the set of peers has or may have changed.
     public internal(set) var memberChanges: UInt64 = 0
     /// The progress of the current membership change.
-    var changing = MemberChange()
+    var membershipChange = MembershipChange()
 
     /// Whether another member has reported that this node was removed. From then on the node is inactive,
     /// even if it becomes eligible to vote.
@@ -56,7 +56,7 @@ public struct Node: Sendable {
     var replicaEffects: [ReplicaEffect] = []
     var pending: [NodeEffect] = []
     var fetching: SnapshotFetch?
-    var fetchPatience = FetchPatience()
+    var fetchTimeout = FetchTimeout()
     /// The ID of the last fetch. IDs are never reused, so that a late event is not attributed to another
     /// fetch.
     var lastFetch: UInt64 = 0
@@ -71,7 +71,7 @@ public struct Node: Sendable {
         self.incarnation = incarnation
         self.replica = replica
         self.replica.entropy = incarnation
-        own = replica.raft.id
+        localID = replica.raft.id
         consistency = ConsistencyState(isEnabled: replica.limits.digestInterval != nil)
         links = peers.sorted().map { PeerLink($0) }
         persistFor = [UInt64](repeating: 0, count: peers.count)
@@ -81,10 +81,10 @@ public struct Node: Sendable {
     public var deadline: Instant {
         guard pending.isEmpty && replicaEffects.isEmpty else { return .zero }
         var deadline = min(replica.deadline, fetching?.deadline ?? .never, consistency.deadline)
-        if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.askAt) }
-        if replica.raft.role == .leader { deadline = min(deadline, changing.looksAt) }
+        if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.nextRequest) }
+        if replica.raft.role == .leader { deadline = min(deadline, membershipChange.nextCheck) }
         // Use indexes, because iterating would copy each link.
-        for place in links.indices { deadline = min(deadline, links[place].deadline) }
+        for index in links.indices { deadline = min(deadline, links[index].deadline) }
         return deadline
     }
 
@@ -92,30 +92,30 @@ public struct Node: Sendable {
     public mutating func step(_ event: NodeEvent, at now: Instant, wall: WallTime) {
         switch event {
         case .timeout:
-            giveUpLateFetch(now, wall)
+            expireFetch(now, wall)
             if replica.deadline <= now { step(.timeout, now, wall) }
         case .write(let write): step(.write(write), now, wall)
         case .read(let token, let deadline): step(.read(token: token, deadline: deadline), now, wall)
         case .transferLeadership(let target): step(.transferLeadership(to: target), now, wall)
         case .peerRequest(let id, let envelope, let wantsJSON):
-            take(request: id, envelope, wantsJSON: wantsJSON, now, wall)
-        case .peerRequestGone(let id):
-            for place in links.indices { links[place].forget(id) }
-        case .peerAnswered(let peer, let batch, let envelope):
-            guard let place = linkPlace(peer) else { return }
-            links[place].answered(batch, at: now)
+            handle(request: id, envelope, wantsJSON: wantsJSON, now, wall)
+        case .peerRequestClosed(let id):
+            for index in links.indices { links[index].forget(id) }
+        case .peerResponded(let peer, let batch, let envelope):
+            guard let index = linkIndex(peer) else { return }
+            links[index].responded(batch, at: now)
             clearForeignHistory(of: peer)
-            if let envelope { take(envelope, link: place, now, wall) }
+            if let envelope { handle(envelope, link: index, now, wall) }
         case .peerFailed(let peer, let batch, let reached):
-            guard let place = linkPlace(peer) else { return }
-            let undelivered = links[place].failed(batch, reached: reached)
+            guard let index = linkIndex(peer) else { return }
+            let undelivered = links[index].failed(batch, reached: reached)
             if !undelivered.isEmpty { step(.undelivered(undelivered), now, wall) }
             step(.peerUnreachable(peer), now, wall)
         case .peerDisconnected(let peer): step(.peerDisconnected(peer), now, wall)
-        case .log(let report): take(report, now, wall)
-        case .checkpoint(let report): take(report, now, wall)
+        case .log(let report): handle(report, now, wall)
+        case .checkpoint(let report): handle(report, now, wall)
         case .fetched(let id, let offset, let bytes, let isLast):
-            takePart(id, offset: offset, bytes, isLast: isLast, now)
+            handlePart(id, offset: offset, bytes, isLast: isLast, now)
         case .hashed(let round, let digest): hashed(round, digest, now, wall)
         case .fetchFailed(let id):
             guard let fetching, fetching.id == id else { return }
@@ -126,25 +126,25 @@ public struct Node: Sendable {
 
     /// Ends a turn: flushes the replica, then builds the batches for the peers.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [NodeEffect]) {
-        if rejoining != nil { askForProof(now, wall) }
+        if rejoining != nil { requestProof(now, wall) }
         if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
-        noteStall(now, wall)
-        if replica.raft.role == .leader, now >= looksAtLineAt { lookAtLine(now, wall) }
+        checkDiskStall(now, wall)
+        if replica.raft.role == .leader, now >= nextLinkCheck { checkLinkSaturation(now, wall) }
         if replica.keyspace.memberList.version > 0 { changeMembers(now, wall) }
         if consistency.deadline <= now { advanceConsistency(now, wall) }
         replica.endTurn(at: now, wall: wall, into: &replicaEffects)
-        if replica.keyspace.memberList.version > 0 { followMembers() }
-        var place = 0
+        if replica.keyspace.memberList.version > 0 { updateLinks() }
+        var index = 0
         // Performing an effect may append more.
-        while place < replicaEffects.count {
-            carryOut(replicaEffects[place], now, wall)
-            place += 1
+        while index < replicaEffects.count {
+            perform(replicaEffects[index], now, wall)
+            index += 1
         }
         replicaEffects.removeAll(keepingCapacity: true)
         // The responses to this turn's peer requests wait for this turn's disk write.
-        for place in links.indices {
-            links[place].scheduleHeld(after: persistFor[place])
-            persistFor[place] = 0
+        for index in links.indices {
+            links[index].scheduleHeld(after: persistFor[index])
+            persistFor[index] = 0
         }
         exchange(at: now)
         if effects.isEmpty {
@@ -157,25 +157,25 @@ public struct Node: Sendable {
 
     /// Queues a message for a peer, to be sent at the end of the turn. Does nothing for an unknown peer.
     public mutating func send(_ message: PeerMessage, to peer: NodeID, at now: Instant, wall: WallTime) {
-        guard let place = linkPlace(peer) else { return }
-        let givenUp = links[place].enqueue(message, at: now)
-        if !givenUp.isEmpty { step(.undelivered(givenUp), now, wall) }
+        guard let index = linkIndex(peer) else { return }
+        let dropped = links[index].enqueue(message, at: now)
+        if !dropped.isEmpty { step(.undelivered(dropped), now, wall) }
     }
 
     /// Returns the index of a peer's link in ``links``, or nil.
-    public func linkPlace(_ peer: NodeID) -> Int? { links.firstIndex { $0.id == peer } }
+    public func linkIndex(_ peer: NodeID) -> Int? { links.firstIndex { $0.id == peer } }
 
     /// Steps the replica. Its effects are performed at the end of the turn.
     mutating func step(_ event: ReplicaEvent, _ now: Instant, _ wall: WallTime) {
         replica.step(event, at: now, wall: wall, into: &replicaEffects)
     }
 
-    private mutating func carryOut(_ effect: ReplicaEffect, _ now: Instant, _ wall: WallTime) {
-        if rejoining != nil, takesProof(effect, at: now) { return }
+    private mutating func perform(_ effect: ReplicaEffect, _ now: Instant, _ wall: WallTime) {
+        if rejoining != nil, handleProof(effect, at: now) { return }
         switch effect {
         case .persist(let persist):
             for message in persist.thenSend {
-                if let place = linkPlace(message.to) { persistFor[place] = persist.sequence }
+                if let index = linkIndex(message.to) { persistFor[index] = persist.sequence }
             }
             persisting = (persist.sequence, min(persisting.since, now))
             pending.append(.log(.persist(persist)))
@@ -184,17 +184,17 @@ public struct Node: Sendable {
         case .checkpoint(let keyspace, let reference):
             pending.append(.checkpoint(.write(keyspace, reference)))
             if isPlanted(.cutsBeforeCheckpoint) {
-                pending.append(.log(.cut(below: reference.position.index.next, reference)))
+                pending.append(.log(.compact(below: reference.position.index.next, reference)))
             }
         case .fetchSnapshot(let reference, let source):
             abortHashing()
             fetch(reference, from: source, now, wall)
         case .frozen(let keyspace): hash(keyspace)
-        case .readable(MemberChange.token), .readRefused(MemberChange.token, _): break
+        case .readable(MembershipChange.token), .readRejected(MembershipChange.token, _): break
         case .replaced, .transition:
             followConsistency(after: effect)
             pending.append(.client(effect))
-        case .answered, .refused, .settled, .changed, .stepped, .readable, .readRefused,
+        case .applied, .rejected, .settled, .changed, .stepped, .readable, .readRejected,
             .announced, .messageEnded,
             .deliver, .traced, .transferEnded:
             pending.append(.client(effect))
@@ -202,17 +202,17 @@ public struct Node: Sendable {
     }
 
     /// The time without a completed write after which the disk counts as stalled.
-    static var diskPatience: Instant.Span { .seconds(2) }
+    static var diskStallThreshold: Instant.TimeAmount { .seconds(2) }
 
     /// Notifies the replica when the disk stalls and when it recovers.
-    private mutating func noteStall(_ now: Instant, _ wall: WallTime) {
-        let isLate = persisting.since < now && now - persisting.since > Self.diskPatience
+    private mutating func checkDiskStall(_ now: Instant, _ wall: WallTime) {
+        let isLate = persisting.since < now && now - persisting.since > Self.diskStallThreshold
         guard isLate != isStalled else { return }
         isStalled = isLate
         step(.stalled(isLate), now, wall)
     }
 
-    private mutating func take(_ report: LogReport, _ now: Instant, _ wall: WallTime) {
+    private mutating func handle(_ report: LogReport, _ now: Instant, _ wall: WallTime) {
         switch report {
         case .persisted(let sequence, let messages):
             durable = max(durable, sequence)
@@ -221,12 +221,12 @@ public struct Node: Sendable {
             step(.persisted(sequence: sequence), now, wall)
         case .read(let replicate, let entries):
             guard !entries.isEmpty else { return step(.peerUnreachable(replicate.to), now, wall) }
-            let message = replicate.message(from: own, carrying: entries)
+            let message = replicate.message(from: localID, carrying: entries)
             send(.consensus(message), to: replicate.to, at: now, wall: wall)
-        case .cut(let reference, let firstIndex):
+        case .compact(let reference, let firstIndex):
             step(.checkpointWritten(reference, firstIndex: firstIndex), now, wall)
         case .storage(let isShort): step(.storage(isShortOfSpace: isShort), now, wall)
-        case .shown, .size: break  // The caller reports these to clients and operators.
+        case .inspected, .size: break  // The caller reports these to clients and operators.
         }
     }
 }

@@ -25,9 +25,9 @@ public enum NodeEvent: Sendable {
     /// A peer's request with a batch of messages. The caller has verified that it is addressed to this node.
     case peerRequest(PeerRequestID, Envelope, wantsJSON: Bool)
     /// The connection of a peer's request has closed, so no response can be sent.
-    case peerRequestGone(PeerRequestID)
+    case peerRequestClosed(PeerRequestID)
     /// A peer responded to this node's batch, possibly with messages of its own.
-    case peerAnswered(NodeID, batch: UInt64, Envelope?)
+    case peerResponded(NodeID, batch: UInt64, Envelope?)
     /// A batch got no response. If `reached` is false, it definitely did not reach the peer.
     case peerFailed(NodeID, batch: UInt64, reached: Bool)
     /// A peer's connections to this node were closed: its process may be gone.
@@ -53,7 +53,7 @@ public enum NodeEffect: Sendable {
     /// Send this batch to its recipient, and report the response or failure.
     case post(Envelope)
     /// Respond to a peer's request. Without messages the response is empty.
-    case answer(PeerRequestID, Envelope, wantsJSON: Bool)
+    case respond(PeerRequestID, Envelope, wantsJSON: Bool)
     /// Fetch a snapshot from that node in parts. `id` is never reused.
     case fetch(id: UInt64, SnapshotReference, from: NodeID)
     /// Cancel the fetch.

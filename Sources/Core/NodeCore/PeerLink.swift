@@ -7,7 +7,7 @@ import Wire
 /// A node's link to one peer.
 public struct PeerLink: Sendable {
     /// A request from the peer that awaits its response.
-    struct Held {
+    struct HeldRequest {
         var id: PeerRequestID
         var since: Instant
         /// The response waits until this persist is durable, so that it can carry the acknowledgement.
@@ -21,7 +21,7 @@ public struct PeerLink: Sendable {
         /// leadership transfer may use one more.
         var inFlight = 3
         /// How long a response may be delayed so that it can carry more messages.
-        var hold = Instant.Span.milliseconds(5)
+        var hold = Instant.TimeAmount.milliseconds(5)
         /// The maximum number of queued messages. Beyond it the oldest are dropped, which Raft tolerates.
         var outbox = 8192
         /// The maximum bytes of messages per request on a fast link.
@@ -31,14 +31,14 @@ public struct PeerLink: Sendable {
         /// The same threshold when requests take longer than ``slow``, because each redundant request then
         /// delays others.
         var largeIfSlow = 16 << 10
-        var slow = Instant.Span.milliseconds(100)
+        var slow = Instant.TimeAmount.milliseconds(100)
         /// How long to suppress resending the entries of a request that is large only by the slow threshold.
         /// It is limited because one of several connections on a low-bandwidth link may stall for seconds.
-        var trust = Instant.Span.milliseconds(700)
+        var resendDelay = Instant.TimeAmount.milliseconds(700)
         /// How long the peer may take to acknowledge large entries before they are resent.
-        var acknowledgement = Instant.Span.seconds(2)
+        var acknowledgement = Instant.TimeAmount.seconds(2)
         /// The number of later batches that may overtake a leadership transfer message before it is ignored.
-        var handOverLateness: UInt64 = 8
+        var maxTransferLateness: UInt64 = 8
     }
 
     package let id: NodeID
@@ -46,20 +46,20 @@ public struct PeerLink: Sendable {
     /// Messages that wait to be sent.
     public private(set) var outbox: [PeerMessage] = []
     /// A leadership transfer message that bypasses the outbox.
-    private var handOver: PeerMessage?
-    private(set) var held: [Held] = []
+    private var transferMessage: PeerMessage?
+    private(set) var held: [HeldRequest] = []
     private(set) var inFlight: [UInt64: InFlight] = [:]
     /// The number of large requests in flight.
-    private var largeOnes = 0
+    private var largeInFlight = 0
     /// Large entries that were delivered, and until when resending is suppressed. The peer acknowledges them
     /// only once they are durable.
-    private var arrived: [(entries: EntryRange, until: Instant)] = []
+    private var delivered: [(entries: EntryRange, until: Instant)] = []
     /// When the peer last rejected entries because it lacked earlier ones.
-    private var refusedAt: Instant?
+    private var rejectedAt: Instant?
     private var lastBatch: UInt64 = 0
     private var seen = BatchWindow()
     /// The size limit of the next request: about one second of the link's bandwidth.
-    private(set) var room: Int
+    private(set) var batchLimit: Int
 
     /// The number of messages sent to the peer.
     public private(set) var sent: UInt64 = 0
@@ -72,21 +72,23 @@ public struct PeerLink: Sendable {
     /// The number of duplicate batches received.
     public private(set) var duplicates: UInt64 = 0
     /// The smoothed round-trip time. It includes the peer's disk write if the response waits for it.
-    public private(set) var roundTrip: Instant.Span?
+    public private(set) var roundTrip: Instant.TimeAmount?
     /// The time of the last batch from the peer.
-    public private(set) var lastHeard: Instant?
+    public private(set) var lastContact: Instant?
     /// When the last request completed that took longer than ``Limits/slow``.
     private var lastSlow: Instant?
     /// When the last large request completed that took over a second, and its bytes per second.
-    private var lastThin: (at: Instant, bytes: Int)?
+    private var lastBandwidthSample: (at: Instant, bytes: Int)?
 
     /// Returns the estimated bytes per second if several large requests took over a second. The estimate
     /// expires after a minute.
-    package func thinness(at now: Instant) -> Int? {
-        guard room <= limits.batchBytes / 4, let lastThin, now - lastThin.at < .seconds(60) else {
+    package func lowBandwidthEstimate(at now: Instant) -> Int? {
+        guard batchLimit <= limits.batchBytes / 4, let lastBandwidthSample,
+            now - lastBandwidthSample.at < .seconds(60)
+        else {
             return nil
         }
-        return lastThin.bytes
+        return lastBandwidthSample.bytes
     }
 
     struct InFlight {
@@ -98,12 +100,12 @@ public struct PeerLink: Sendable {
         /// The log entries in it, if it is large.
         var entries: [EntryRange]
         /// Until when resending them is suppressed.
-        var trustedUntil: Instant
+        var resendAfter: Instant
     }
 
     init(_ id: NodeID) {
         self.id = id
-        room = limits.batchBytes
+        batchLimit = limits.batchBytes
     }
 
     /// Whether the last request got no response.
@@ -111,64 +113,65 @@ public struct PeerLink: Sendable {
     /// The size above which the next request counts as large.
     private var large: Int { roundTrip ?? .zero > limits.slow ? limits.largeIfSlow : limits.large }
     /// Whether the outbox can accept messages that are never retransmitted.
-    public var hasRoomForNotes: Bool { outbox.count < limits.outbox / 2 }
+    public var canQueueBestEffort: Bool { outbox.count < limits.outbox / 2 }
 
     /// Queues a message. Returns the forwarded writes that were dropped because the outbox overflowed.
     mutating func enqueue(_ message: PeerMessage, at now: Instant) -> [RequestID] {
         // A slow request is not lost, and resending it would only slow the link further.
-        if largeOnes > 0 || !arrived.isEmpty, let entries = EntryRange(message), isUnderWay(entries, at: now)
+        if largeInFlight > 0 || !delivered.isEmpty, let entries = EntryRange(message),
+            isInTransit(entries, at: now)
         {
             return []
         }
-        if message.handsOver, isSlow(at: now) {
-            handOver = message
+        if message.isLeadershipTransfer, isSlow(at: now) {
+            transferMessage = message
             return []
         }
         outbox.append(message)
         guard outbox.count > limits.outbox else { return [] }
         let overflow = outbox.count / 2
-        let given = outbox.prefix(overflow).flatMap(Self.forwardedRequests)
+        let droppedWrites = outbox.prefix(overflow).flatMap(Self.forwardedRequests)
         outbox.removeFirst(overflow)
         dropped += UInt64(overflow)
-        return given
+        return droppedWrites
     }
 
     /// Records a batch from the peer. Returns false if it is a duplicate.
-    mutating func note(_ envelope: Envelope, at now: Instant) -> Bool {
+    mutating func record(_ envelope: Envelope, at now: Instant) -> Bool {
         var isNew = seen.insert(envelope.batch, of: envelope.incarnation)
         if isPlanted(.takesBatchTwice) { isNew = true }
         guard isNew else {
             duplicates += 1
             return false
         }
-        if largeOnes > 0 || !arrived.isEmpty, envelope.messages.contains(where: \.refusesEntries) {
-            arrived = []
-            refusedAt = now
+        if largeInFlight > 0 || !delivered.isEmpty, envelope.messages.contains(where: \.rejectsEntries) {
+            delivered = []
+            rejectedAt = now
         }
         received += UInt64(envelope.messages.count)
         isFailing = false
-        lastHeard = now
+        lastContact = now
         return true
     }
 
     /// Whether a message in the last recorded batch is a stale leadership transfer. The leader has either
     /// aborted it and would be deposed needlessly, or resends it with each heartbeat.
-    func isOutdated(_ message: PeerMessage, of batch: UInt64) -> Bool {
+    func isStale(_ message: PeerMessage, of batch: UInt64) -> Bool {
         if isPlanted(.heedsLateHandOver) { return false }
-        return message.handsOver && seen.lateness(of: batch) > limits.handOverLateness
+        return message.isLeadershipTransfer && seen.lateness(of: batch) > limits.maxTransferLateness
     }
 
-    mutating func hold(_ request: Held) { held.append(request) }
+    mutating func hold(_ request: HeldRequest) { held.append(request) }
 
     /// Makes the requests held in this turn wait until persist `sequence` is durable.
     mutating func scheduleHeld(after sequence: UInt64) {
-        for place in held.indices where held[place].releaseAfter == .max {
-            held[place].releaseAfter = sequence
+        for index in held.indices where held[index].releaseAfter == .max {
+            held[index].releaseAfter = sequence
         }
     }
 
     /// Removes and returns all held requests, because the peer was removed.
-    mutating func releaseHeld() -> [Held] {
+    mutating func releaseHeld() -> [HeldRequest] {
         defer { held = [] }
         return held
     }
@@ -180,12 +183,14 @@ public struct PeerLink: Sendable {
 
     /// Returns a held request that is ready for its response, with the messages to include; nil if there is
     /// none.
-    mutating func nextAnswer(durable: UInt64, at now: Instant) -> (Held, [PeerMessage], batch: UInt64)? {
+    mutating func nextResponse(durable: UInt64, at now: Instant) -> (
+        HeldRequest, [PeerMessage], batch: UInt64
+    )? {
         guard
-            let place = held.firstIndex(where: { $0.releaseAfter <= durable || now >= $0.since + limits.hold }
+            let index = held.firstIndex(where: { $0.releaseAfter <= durable || now >= $0.since + limits.hold }
             )
         else { return nil }
-        let request = held.remove(at: place)
+        let request = held.remove(at: index)
         // Delivery of a response is not confirmed, so large messages wait for a request.
         return (request, takeMessages(areSmall: true).messages, nextBatch())
     }
@@ -193,7 +198,7 @@ public struct PeerLink: Sendable {
     /// Returns the messages to send in a request now. Nil if there are none, too many requests are in flight,
     /// or a response will soon carry them.
     mutating func nextBatch(at now: Instant) -> (messages: [PeerMessage], batch: UInt64)? {
-        if inFlight.count <= limits.inFlight, let message = handOver.take() {
+        if inFlight.count <= limits.inFlight, let message = transferMessage.take() {
             sent += 1
             return ([message], begin([message], bytes: message.encodedSizeHint, at: now))
         }
@@ -201,8 +206,9 @@ public struct PeerLink: Sendable {
         // The last slot is reserved for small messages, so that heartbeats don't wait on a low-bandwidth
         // link. On such a link large requests are sent one at a time, because a later one could arrive first
         // and be rejected.
-        let isThin = room < limits.batchBytes
-        let (messages, bytes) = takeMessages(areSmall: largeOnes >= (isThin ? 1 : limits.inFlight - 1))
+        let isLowBandwidth = batchLimit < limits.batchBytes
+        let (messages, bytes) = takeMessages(
+            areSmall: largeInFlight >= (isLowBandwidth ? 1 : limits.inFlight - 1))
         return messages.isEmpty ? nil : (messages, begin(messages, bytes: bytes, at: now))
     }
 
@@ -210,46 +216,46 @@ public struct PeerLink: Sendable {
     private mutating func begin(_ messages: [PeerMessage], bytes: Int, at now: Instant) -> UInt64 {
         let batch = nextBatch()
         let isLarge = bytes > large
-        if isLarge { largeOnes += 1 }
+        if isLarge { largeInFlight += 1 }
         inFlight[batch] = InFlight(
             since: now, requests: messages.flatMap(Self.forwardedRequests), isLarge: isLarge,
             bytes: bytes, entries: isLarge ? messages.compactMap(EntryRange.init) : [],
-            trustedUntil: bytes > limits.large ? .never : now + limits.trust)
+            resendAfter: bytes > limits.large ? .never : now + limits.resendDelay)
         return batch
     }
 
     /// Removes a request from those in flight.
     private mutating func end(_ batch: UInt64) -> InFlight? {
         guard let request = inFlight.removeValue(forKey: batch) else { return nil }
-        if request.isLarge { largeOnes -= 1 }
+        if request.isLarge { largeInFlight -= 1 }
         return request
     }
 
     /// Whether the first of these entries is in a large request in flight, is queued, or was delivered.
-    private func isUnderWay(_ entries: EntryRange, at now: Instant) -> Bool {
-        arrived.contains { $0.until > now && $0.entries.holdsBeginning(of: entries) }
+    private func isInTransit(_ entries: EntryRange, at now: Instant) -> Bool {
+        delivered.contains { $0.until > now && $0.entries.containsStart(of: entries) }
             || inFlight.values.contains {
-                $0.trustedUntil > now && $0.entries.contains { $0.holdsBeginning(of: entries) }
+                $0.resendAfter > now && $0.entries.contains { $0.containsStart(of: entries) }
             }
-            || outbox.contains { EntryRange($0)?.holdsBeginning(of: entries) ?? false }
+            || outbox.contains { EntryRange($0)?.containsStart(of: entries) ?? false }
     }
 
     /// Adapts the batch size to the duration of a large request.
-    private mutating func adapt(to span: Instant.Span, bytes: Int, at now: Instant) {
-        if span > .seconds(1) {
+    private mutating func adapt(to duration: Instant.TimeAmount, bytes: Int, at now: Instant) {
+        if duration > .seconds(1) {
             if isPlanted(.batchesIgnoreLine) { return }
-            room = max(room / 2, limits.large)
-            lastThin = (now, bytes * 1_000 / Int(span.milliseconds))
+            batchLimit = max(batchLimit / 2, limits.large)
+            lastBandwidthSample = (now, bytes * 1_000 / Int(duration.milliseconds))
         }
-        if span < .milliseconds(250) { room = min(room * 2, limits.batchBytes) }
+        if duration < .milliseconds(250) { batchLimit = min(batchLimit * 2, limits.batchBytes) }
     }
 
-    mutating func answered(_ batch: UInt64, at now: Instant) {
+    mutating func responded(_ batch: UInt64, at now: Instant) {
         isFailing = false
         guard let request = end(batch) else { return }
-        arrived.removeAll { $0.until <= now }
-        if refusedAt.map({ $0 < request.since }) ?? true {
-            arrived += request.entries.map { ($0, min(request.trustedUntil, now + limits.acknowledgement)) }
+        delivered.removeAll { $0.until <= now }
+        if rejectedAt.map({ $0 < request.since }) ?? true {
+            delivered += request.entries.map { ($0, min(request.resendAfter, now + limits.acknowledgement)) }
         }
         let sample = now - request.since
         if sample > limits.slow { lastSlow = now }
@@ -259,11 +265,11 @@ public struct PeerLink: Sendable {
             return
         }
         let change = (sample.nanoseconds - smoothed.nanoseconds) / 8
-        roundTrip = Instant.Span(nanoseconds: smoothed.nanoseconds + change)
+        roundTrip = Instant.TimeAmount(nanoseconds: smoothed.nanoseconds + change)
     }
 
     /// Returns the age of the oldest request in flight.
-    func longestWait(at now: Instant) -> Instant.Span {
+    func longestWait(at now: Instant) -> Instant.TimeAmount {
         inFlight.values.reduce(.zero) { max($0, now - $1.since) }
     }
 
@@ -283,9 +289,9 @@ public struct PeerLink: Sendable {
 
     /// Records the silent loss of a batch or its response. It gives no round-trip sample, and its writes must
     /// not be returned. On a partitioned link it counts as a failure.
-    mutating func lost(_ batch: UInt64, isCut: Bool) {
+    mutating func lost(_ batch: UInt64, isPartitioned: Bool) {
         _ = end(batch)
-        guard isCut else { return }
+        guard isPartitioned else { return }
         failures += 1
         isFailing = true
     }
@@ -302,7 +308,7 @@ public struct PeerLink: Sendable {
         let large = large
         for message in outbox {
             let next = message.encodedSizeHint
-            if areSmall ? size + next > large : size + next > room && count > 0 { break }
+            if areSmall ? size + next > large : size + next > batchLimit && count > 0 { break }
             size += next
             count += 1
         }
@@ -336,13 +342,13 @@ public struct PeerLink: Sendable {
 
 extension PeerMessage {
     /// Whether the message transfers leadership to the receiver.
-    fileprivate var handsOver: Bool {
+    fileprivate var isLeadershipTransfer: Bool {
         guard case .consensus(let message) = self, case .timeoutNow = message.body else { return false }
         return true
     }
 
     /// Whether the message rejects an append.
-    fileprivate var refusesEntries: Bool {
+    fileprivate var rejectsEntries: Bool {
         guard case .consensus(let message) = self, case .appendResponse(let response) = message.body,
             case .rejected = response.outcome
         else { return false }
@@ -364,7 +370,7 @@ struct EntryRange: Sendable {
         (term, self.first, self.last) = (message.term, first.index, last.index)
     }
 
-    func holdsBeginning(of other: EntryRange) -> Bool {
+    func containsStart(of other: EntryRange) -> Bool {
         term == other.term && first <= other.first && other.first <= last
     }
 }

@@ -28,7 +28,7 @@ public struct RestoreSettings: Sendable {
     /// has queried its peers: see ``VoteEligibility``. Nil for a node that bootstraps a cluster alone.
     public var newDisk: UInt64?
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
-    public var takesWholeLog = false
+    public var commitsWholeLog = false
 
     /// Creates settings with the default limits.
     public init(
@@ -53,7 +53,7 @@ public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible 
 /// The state recovered from a data directory. Frozen, so that the caller can consume its fields separately.
 @frozen public struct Restored<D: Disk>: ~Copyable {
     /// The data directory, locked for as long as this value exists.
-    public var folder: DataFolder<D>
+    public var directory: DataDirectory<D>
     /// The log, open for appending.
     public var log: WriteAheadLog<D>
     /// The checkpoints.
@@ -61,7 +61,7 @@ public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible 
     /// The state up to the last entry known to be committed, and the log's later entries.
     public var replica: Replica
     /// Whether the node may vote. Nil if nothing is recorded, in which case it may.
-    public var standing: Standing?
+    public var voterState: VoterState?
     /// See ``RestoreSettings/newDisk``.
     public var newDisk: UInt64?
     /// Recovery messages for the operator.
@@ -82,43 +82,43 @@ public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible 
 public func restore<D: Disk>(
     _ settings: RestoreSettings, disk: D, seed: UInt64, now: Instant
 ) throws(RestoreError) -> Restored<D> {
-    let (cluster, own) = (settings.cluster, settings.options.id)
-    let folder: DataFolder<D>
-    let identity: FolderIdentity
-    var standing: Standing?
-    do throws(DataFolderError) {
-        var opened = try DataFolder(disk: disk, path: settings.dataDirectory)
+    let (cluster, localID) = (settings.cluster, settings.options.id)
+    let directory: DataDirectory<D>
+    let identity: DirectoryIdentity
+    var voterState: VoterState?
+    do throws(DataDirectoryError) {
+        var opened = try DataDirectory(disk: disk, path: settings.dataDirectory)
         try opened.verify(cluster: nil, node: nil, nodeName: settings.nodeName)
-        try opened.verify(cluster: cluster, node: own, nodeName: settings.nodeName)
+        try opened.verify(cluster: cluster, node: localID, nodeName: settings.nodeName)
         if let newDisk = settings.newDisk {
-            standing = try findStanding(in: opened, newDisk, disk)
+            voterState = try loadVoterState(in: opened, newDisk, disk)
         }
         if opened.identity == nil {
             try removeLeftovers(in: opened, disk)
             try opened.initialise(
-                as: FolderIdentity(
-                    cluster: cluster, node: own, nodeName: settings.nodeName, group: .first,
+                as: DirectoryIdentity(
+                    cluster: cluster, node: localID, nodeName: settings.nodeName, group: .first,
                     salt: UInt32(truncatingIfNeeded: seed)),
                 limits: settings.logLimits)
         }
         guard let known = opened.identity else { throw .unidentified(path: settings.dataDirectory) }
         identity = known
-        folder = opened
+        directory = opened
     } catch {
         throw RestoreError("\(error)")
     }
-    let checkpoints = CheckpointStore(disk: disk, directory: folder.checkpointDirectory)
+    let checkpoints = CheckpointStore(disk: disk, directory: directory.checkpointDirectory)
     var notes: [String] = []
     do {
         try checkpoints.removeLeftovers()
         var log = try WriteAheadLog(
-            disk: disk, directory: folder.logDirectory, identity: identity,
+            disk: disk, directory: directory.logDirectory, identity: identity,
             limits: settings.logLimits)
         notes += log.recovered.notes
-        if log.recovered.isCutShort, let newDisk = settings.newDisk {
+        if log.recovered.isTruncated, let newDisk = settings.newDisk {
             // Record this before the log is written again, which would erase the evidence.
-            standing = Standing(disk: newDisk, hasVote: false)
-            try standing?.write(to: folder.path, on: disk)
+            voterState = VoterState(disk: newDisk, hasVote: false)
+            try voterState?.write(to: directory.path, on: disk)
         }
         var base = try newestCheckpoint(checkpoints, settings, notes: &notes)
         let position = base.reference.position
@@ -131,22 +131,23 @@ public func restore<D: Disk>(
         }
         guard log.terms.firstIndex <= base.keyspace.appliedIndex.next else {
             throw RestoreError(
-                "the log in \(folder.logDirectory) begins at entry \(log.terms.firstIndex), but the "
+                "the log in \(directory.logDirectory) begins at entry \(log.terms.firstIndex), but the "
                     + "newest valid checkpoint ends at \(base.keyspace.appliedIndex): a checkpoint is "
                     + "missing or damaged")
         }
         // The older checkpoint and the log cover these, and they must not be mistaken for valid ones later.
         for position in base.damaged { try checkpoints.remove(position) }
         var abstains = settings.newDisk != nil
-        if isPlanted(.emptyDiskVotes), standing?.hasVote == false { abstains = false }
+        if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
         let replica = try replay(settings, &log, &base, abstains: abstains, seed: seed, now: now)
         let isAlone = abstains && !replica.raft.abstains
-        if isAlone, standing?.hasVote == false {
-            standing?.hasVote = true
-            try standing?.write(to: folder.path, on: disk)
+        if isAlone, voterState?.hasVote == false {
+            voterState?.hasVote = true
+            try voterState?.write(to: directory.path, on: disk)
         }
         return Restored(
-            folder: folder, log: log, checkpoints: checkpoints, replica: replica, standing: standing,
+            directory: directory, log: log, checkpoints: checkpoints, replica: replica,
+            voterState: voterState,
             newDisk: isAlone ? nil : settings.newDisk, notes: notes)
     } catch let error as RestoreError {
         throw error
@@ -156,21 +157,22 @@ public func restore<D: Disk>(
 }
 
 /// Whether a directory without an identity holds a node's log, so that nothing in it may be removed.
-func hasLostIdentity<D: Disk>(_ folder: borrowing DataFolder<D>, _ disk: D) throws(DiskError) -> Bool {
-    let names = try disk.list(folder.path)
+func hasLostIdentity<D: Disk>(_ directory: borrowing DataDirectory<D>, _ disk: D) throws(DiskError) -> Bool {
+    let names = try disk.list(directory.path)
     guard names.contains("log"), !names.contains("identity.tmp") else { return false }
-    return try disk.list(folder.logDirectory).contains { $0.hasSuffix(".log") }
+    return try disk.list(directory.logDirectory).contains { $0.hasSuffix(".log") }
 }
 
 /// Removes the files left by an interrupted attempt to seed the directory.
 private func removeLeftovers<D: Disk>(
-    in folder: borrowing DataFolder<D>, _ disk: D
-) throws(DataFolderError) {
+    in directory: borrowing DataDirectory<D>, _ disk: D
+) throws(DataDirectoryError) {
     do throws(DiskError) {
-        guard try disk.list(folder.path).contains("checkpoints"), try !hasLostIdentity(folder, disk) else {
+        guard try disk.list(directory.path).contains("checkpoints"), try !hasLostIdentity(directory, disk)
+        else {
             return
         }
-        try CheckpointStore(disk: disk, directory: folder.checkpointDirectory).removeAll()
+        try CheckpointStore(disk: disk, directory: directory.checkpointDirectory).removeAll()
     } catch {
         throw .disk(error)
     }
@@ -178,17 +180,17 @@ private func removeLeftovers<D: Disk>(
 
 /// Returns the directory's voter state. A new directory gets it before its identity, so a directory with an
 /// identity but no voter state predates that file.
-private func findStanding<D: Disk>(
-    in folder: borrowing DataFolder<D>, _ newDisk: UInt64, _ disk: D
-) throws(DataFolderError) -> Standing? {
-    guard folder.identity == nil else { return try Standing.read(from: folder.path, on: disk) }
-    let standing = Standing(disk: newDisk, hasVote: false)
+private func loadVoterState<D: Disk>(
+    in directory: borrowing DataDirectory<D>, _ newDisk: UInt64, _ disk: D
+) throws(DataDirectoryError) -> VoterState? {
+    guard directory.identity == nil else { return try VoterState.read(from: directory.path, on: disk) }
+    let voterState = VoterState(disk: newDisk, hasVote: false)
     do throws(DiskError) {
-        try standing.write(to: folder.path, on: disk)
+        try voterState.write(to: directory.path, on: disk)
     } catch {
         throw .disk(error)
     }
-    return standing
+    return voterState
 }
 
 /// The state from which replay starts, and its checkpoint.
@@ -259,7 +261,7 @@ private func replay<D: Disk>(
 ) throws -> Replica {
     var hardState = log.hardState
     hardState.commit = max(
-        hardState.commit, base.keyspace.appliedIndex, settings.takesWholeLog ? log.terms.lastIndex : .zero)
+        hardState.commit, base.keyspace.appliedIndex, settings.commitsWholeLog ? log.terms.lastIndex : .zero)
     let commit = min(hardState.commit, max(log.terms.lastIndex, base.keyspace.appliedIndex))
     var members = base.reference.configuration
     var logBytes = 0
@@ -275,7 +277,7 @@ private func replay<D: Disk>(
                 }
                 _ = base.keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
                 // No clients are waiting yet.
-                _ = base.keyspace.takeNews()
+                _ = base.keyspace.takeNotifications()
             case .configuration:
                 members = try Configuration(decoding: entry.payload)
                 base.keyspace.skip(index: entry.index, term: entry.term)
@@ -295,7 +297,7 @@ private func replay<D: Disk>(
     if isPlanted(.forgetsLoggedMembers) { restored.configurations = [] }
     // A single node has no peers to query.
     let list = base.keyspace.memberList
-    restored.abstains = abstains && (list.version > 0 ? list.staying.count : settings.voters.count) > 1
+    restored.abstains = abstains && (list.version > 0 ? list.active.count : settings.voters.count) > 1
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
     return Replica(
         raft: raft, keyspace: base.keyspace, configuration: members, tail: tail, checkpoint: base.reference,

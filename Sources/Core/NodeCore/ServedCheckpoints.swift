@@ -11,9 +11,9 @@ struct ServedCheckpoints: Sendable {
     static let transferLimit = 16
     /// The minimum time between two corruption reports. It doubles each time, so that a failing disk is not
     /// rewritten continuously.
-    static let leastPause = Instant.Span.seconds(10)
+    static let minReportInterval = Instant.TimeAmount.seconds(10)
     /// The maximum time between two corruption reports.
-    static let mostPause = Instant.Span.seconds(300)
+    static let maxReportInterval = Instant.TimeAmount.seconds(300)
 
     private struct Transfer: Sendable {
         var position: LogPosition
@@ -25,14 +25,14 @@ struct ServedCheckpoints: Sendable {
     private var transfers: [Transfer] = []
     private var damages: [(position: LogPosition, reason: String)] = []
     private var nextReport = Instant.zero
-    private var pause = leastPause
+    private var reportInterval = minReportInterval
 
     /// Whether a checkpoint was found corrupt and has not been rewritten since.
     func isDamaged(_ position: LogPosition) -> Bool { damages.contains { $0.position == position } }
 
     /// Verifies bytes read for a peer at `offset` of a checkpoint of `total` bytes. Returns false if they are
     /// corrupt. Only transfers that read sequentially from the start are verified.
-    mutating func take(
+    mutating func verify(
         _ bytes: [UInt8], of position: LogPosition, at offset: UInt64, total: UInt64
     ) -> Bool {
         let known = transfers.firstIndex {
@@ -53,16 +53,16 @@ struct ServedCheckpoints: Sendable {
             }
             try transfer.inspector.finish()
             // The disk works, so reset the backoff.
-            pause = Self.leastPause
+            reportInterval = Self.minReportInterval
             return true
         } catch {
-            noteDamage(of: position, "\(error)")
+            markDamaged(of: position, "\(error)")
             return false
         }
     }
 
     /// Marks a checkpoint as corrupt.
-    mutating func noteDamage(of position: LogPosition, _ reason: String) {
+    mutating func markDamaged(of position: LogPosition, _ reason: String) {
         transfers.removeAll { $0.position == position }
         if !isDamaged(position) { damages.append((position, reason)) }
     }
@@ -72,8 +72,8 @@ struct ServedCheckpoints: Sendable {
         guard let damage = damages.first(where: { $0.position == position }), now >= nextReport else {
             return nil
         }
-        nextReport = now + pause
-        pause = min(pause * 2, Self.mostPause)
+        nextReport = now + reportInterval
+        reportInterval = min(reportInterval * 2, Self.maxReportInterval)
         return damage.reason
     }
 

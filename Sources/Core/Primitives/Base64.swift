@@ -16,17 +16,17 @@ public enum Base64 {
     /// Appends the padded encoding of `bytes` to `output`.
     public static func encode(_ bytes: Span<UInt8>, into output: inout [UInt8]) {
         output.reserveCapacity(output.count + (bytes.count + 2) / 3 * 4)
-        var place = 0
-        while place < bytes.count {
-            let left = bytes.count - place
-            let a = bytes[place]
-            let b = left > 1 ? bytes[place + 1] : 0
-            let c = left > 2 ? bytes[place + 2] : 0
+        var offset = 0
+        while offset < bytes.count {
+            let left = bytes.count - offset
+            let a = bytes[offset]
+            let b = left > 1 ? bytes[offset + 1] : 0
+            let c = left > 2 ? bytes[offset + 2] : 0
             output.append(alphabet[Int(a >> 2)])
             output.append(alphabet[Int(a << 4 & 48 | b >> 4)])
             output.append(left > 1 ? alphabet[Int(b << 2 & 60 | c >> 6)] : UInt8(ascii: "="))
             output.append(left > 2 ? alphabet[Int(c & 63)] : UInt8(ascii: "="))
-            place += 3
+            offset += 3
         }
     }
 
@@ -46,17 +46,17 @@ public enum Base64 {
         output.reserveCapacity(text.count / 4 * 3)
         var group: UInt32 = 0
         var padding = 0
-        for place in 0..<text.count {
-            let character = text[place]
+        for offset in 0..<text.count {
+            let character = text[offset]
             if character == UInt8(ascii: "=") {
                 padding += 1
-                guard padding <= 2, place % 4 >= 2 else { return nil }
+                guard padding <= 2, offset % 4 >= 2 else { return nil }
                 group <<= 6
             } else {
                 guard padding == 0, let digit = digit(character) else { return nil }
                 group = group << 6 | digit
             }
-            guard place % 4 == 3 else { continue }
+            guard offset % 4 == 3 else { continue }
             output.append(UInt8(group >> 16 & 255))
             output.append(UInt8(group >> 8 & 255))
             output.append(UInt8(group & 255))

@@ -72,7 +72,7 @@ public struct ByteWriter: Sendable {
     /// Overwrites bytes that were written before, for lengths and checksums known only afterwards.
     public mutating func overwrite<Number: FixedWidthInteger>(at offset: Int, with value: Number) {
         unsafe withUnsafeBytes(of: value.littleEndian) { source in
-            for place in 0..<source.count { unsafe bytes[offset + place] = source[place] }
+            for index in 0..<source.count { unsafe bytes[offset + index] = source[index] }
         }
     }
 }
@@ -117,8 +117,8 @@ public struct ByteReader: Sendable {
     public mutating func littleEndian(_ size: Int) throws(ByteReaderError) -> UInt64 {
         guard rest.count >= size else { throw .truncated }
         var value: UInt64 = 0
-        for place in 0..<size {
-            value |= UInt64(rest[rest.startIndex + place]) << UInt64(8 * place)
+        for index in 0..<size {
+            value |= UInt64(rest[rest.startIndex + index]) << UInt64(8 * index)
         }
         rest = rest[(rest.startIndex + size)...]
         return value
@@ -128,15 +128,15 @@ public struct ByteReader: Sendable {
     public mutating func varint() throws(ByteReaderError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
-        var place = rest.startIndex
-        while place < rest.endIndex {
-            let byte = rest[place]
-            place += 1
+        var index = rest.startIndex
+        while index < rest.endIndex {
+            let byte = rest[index]
+            index += 1
             if shift == 63 && byte > 1 { throw .malformed }
             value |= UInt64(byte & 127) << shift
             if byte < 128 {
                 if byte == 0 && shift > 0 { throw .malformed }
-                rest = rest[place...]
+                rest = rest[index...]
                 return value
             }
             shift += 7

@@ -111,9 +111,9 @@ public struct RequestID: Hashable, Sendable, CustomStringConvertible {
     public init?(_ text: some StringProtocol) {
         guard text.utf8.count == 26 else { return nil }
         var (high, low): (UInt64, UInt64) = (0, 0)
-        for (place, byte) in text.utf8.enumerated() {
+        for (index, byte) in text.utf8.enumerated() {
             let upper = byte >= UInt8(ascii: "a") && byte <= UInt8(ascii: "z") ? byte - 32 : byte
-            guard let digit = Self.alphabet.firstIndex(of: upper), place > 0 || digit < 8 else { return nil }
+            guard let digit = Self.alphabet.firstIndex(of: upper), index > 0 || digit < 8 else { return nil }
             high = high << 5 | low >> 59
             low = low << 5 | UInt64(digit)
         }
@@ -126,8 +126,8 @@ public struct RequestID: Hashable, Sendable, CustomStringConvertible {
     public var description: String {
         var digits = [UInt8](repeating: 48, count: 26)
         var (upper, lower) = (high, low)
-        for place in stride(from: 25, through: 0, by: -1) {
-            digits[place] = Self.alphabet[Int(lower & 31)]
+        for index in stride(from: 25, through: 0, by: -1) {
+            digits[index] = Self.alphabet[Int(lower & 31)]
             lower = lower >> 5 | upper << 59
             upper >>= 5
         }

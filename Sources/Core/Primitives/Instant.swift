@@ -15,33 +15,33 @@ public struct Instant: Hashable, Comparable, Sendable {
     /// Orders by time.
     public static func < (a: Instant, b: Instant) -> Bool { a.nanoseconds < b.nanoseconds }
     /// Adds a duration, saturating at ``never``.
-    public static func + (a: Instant, span: Span) -> Instant {
+    public static func + (a: Instant, span: TimeAmount) -> Instant {
         let (sum, overflow) = a.nanoseconds.addingReportingOverflow(span.nanoseconds)
         return overflow ? .never : Instant(nanoseconds: sum)
     }
     /// Returns the duration from `b` to `a`, which is negative if `a` is earlier.
-    public static func - (a: Instant, b: Instant) -> Span {
-        Span(nanoseconds: a.nanoseconds &- b.nanoseconds)
+    public static func - (a: Instant, b: Instant) -> TimeAmount {
+        TimeAmount(nanoseconds: a.nanoseconds &- b.nanoseconds)
     }
 }
 
 extension Instant {
     /// A duration in nanoseconds. It takes eight bytes, whereas the standard library's `Duration` takes
     /// sixteen.
-    public struct Span: Hashable, Comparable, Sendable {
+    public struct TimeAmount: Hashable, Comparable, Sendable {
         /// The length, which may be negative.
         public let nanoseconds: Int64
         /// Creates a duration from nanoseconds.
         public init(nanoseconds: Int64) { self.nanoseconds = nanoseconds }
 
         /// The zero duration.
-        public static let zero = Span(nanoseconds: 0)
+        public static let zero = TimeAmount(nanoseconds: 0)
         /// Returns a duration in milliseconds, saturating at 292 years.
-        public static func milliseconds(_ count: Int) -> Span { scaled(count, 1_000_000) }
+        public static func milliseconds(_ count: Int) -> TimeAmount { scaled(count, 1_000_000) }
         /// Returns a duration in microseconds, saturating at 292 years.
-        public static func microseconds(_ count: Int) -> Span { scaled(count, 1_000) }
+        public static func microseconds(_ count: Int) -> TimeAmount { scaled(count, 1_000) }
         /// Returns a duration in seconds, saturating at 292 years.
-        public static func seconds(_ count: Int) -> Span { scaled(count, 1_000_000_000) }
+        public static func seconds(_ count: Int) -> TimeAmount { scaled(count, 1_000_000_000) }
 
         /// Whole milliseconds, rounded towards zero.
         public var milliseconds: Int64 { nanoseconds / 1_000_000 }
@@ -49,19 +49,23 @@ extension Instant {
         public var microseconds: Int64 { nanoseconds / 1_000 }
 
         /// Orders by length.
-        public static func < (a: Span, b: Span) -> Bool { a.nanoseconds < b.nanoseconds }
+        public static func < (a: TimeAmount, b: TimeAmount) -> Bool { a.nanoseconds < b.nanoseconds }
         /// Returns the sum. Traps on overflow.
-        public static func + (a: Span, b: Span) -> Span { Span(nanoseconds: a.nanoseconds + b.nanoseconds) }
+        public static func + (a: TimeAmount, b: TimeAmount) -> TimeAmount {
+            TimeAmount(nanoseconds: a.nanoseconds + b.nanoseconds)
+        }
         /// Returns the difference. Traps on overflow.
-        public static func - (a: Span, b: Span) -> Span { Span(nanoseconds: a.nanoseconds - b.nanoseconds) }
+        public static func - (a: TimeAmount, b: TimeAmount) -> TimeAmount {
+            TimeAmount(nanoseconds: a.nanoseconds - b.nanoseconds)
+        }
         /// Multiplies a duration by `factor`. Traps on overflow.
-        public static func * (a: Span, factor: Int) -> Span {
-            Span(nanoseconds: a.nanoseconds * Int64(factor))
+        public static func * (a: TimeAmount, factor: Int) -> TimeAmount {
+            TimeAmount(nanoseconds: a.nanoseconds * Int64(factor))
         }
 
-        private static func scaled(_ count: Int, _ unit: Int64) -> Span {
+        private static func scaled(_ count: Int, _ unit: Int64) -> TimeAmount {
             let (product, overflow) = Int64(count).multipliedReportingOverflow(by: unit)
-            return Span(nanoseconds: overflow ? (count < 0 ? .min : .max) : product)
+            return TimeAmount(nanoseconds: overflow ? (count < 0 ? .min : .max) : product)
         }
     }
 }
@@ -107,15 +111,15 @@ public struct WallTime: Hashable, Comparable, Sendable {
         let civil = self.civil
         let weekdays = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
         let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-        let clock = "\(two(civil.hour)):\(two(civil.minute)):\(two(civil.second))"
-        let day = "\(two(civil.day)) \(months[civil.month - 1]) \(civil.year)"
+        let clock = "\(twoDigits(civil.hour)):\(twoDigits(civil.minute)):\(twoDigits(civil.second))"
+        let day = "\(twoDigits(civil.day)) \(months[civil.month - 1]) \(civil.year)"
         return "\(weekdays[civil.weekday]), \(day) \(clock) GMT"
     }
 
-    private func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    private func twoDigits(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
 
     /// The components of a time in the Gregorian calendar, in UTC.
-    public struct Civil: Sendable {
+    public struct CalendarComponents: Sendable {
         /// The date. Months and days start at 1.
         public let year, month, day: Int
         /// The day of the week, where Sunday is 0.
@@ -126,7 +130,7 @@ public struct WallTime: Hashable, Comparable, Sendable {
 
     /// The calendar components, computed as in Howard Hinnant's "chrono-Compatible Low-Level Date
     /// Algorithms".
-    public var civil: Civil {
+    public var civil: CalendarComponents {
         let dayMilliseconds = 86_400_000
         let total = Int(milliseconds)
         let days = total >= 0 ? total / dayMilliseconds : (total - dayMilliseconds + 1) / dayMilliseconds
@@ -140,7 +144,7 @@ public struct WallTime: Hashable, Comparable, Sendable {
         let day = dayOfYear - (153 * shifted + 2) / 5 + 1
         let month = shifted < 10 ? shifted + 3 : shifted - 9
         let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-        return Civil(
+        return CalendarComponents(
             year: year, month: month, day: day, weekday: ((days + 4) % 7 + 7) % 7, hour: rest / 3_600_000,
             minute: rest / 60_000 % 60, second: rest / 1000 % 60, millisecond: rest % 1000)
     }

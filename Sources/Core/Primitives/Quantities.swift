@@ -1,6 +1,6 @@
 // Parsers for human-readable durations and sizes, shared by the command line and the HTTP API.
 
-extension Instant.Span {
+extension Instant.TimeAmount {
     /// Parses `250ms`, `1.5s`, `30d` or `1h30m`; a bare number is seconds. The units are `w`, `d`, `h`, `m`,
     /// `s`, `ms` and `us`, largest first. A duration beyond the clock's range is clamped to it.
     package init?(parsing text: [UInt8]) {

@@ -31,10 +31,10 @@ public final class TraceContext: Sendable {
     /// nil. For later versions, only the fields of version 00 are read (3.2.4).
     public convenience init?(traceparent text: ArraySlice<UInt8>, state: String = "") {
         let dash = UInt8(ascii: "-")
-        func isDash(_ place: Int) -> Bool { text[text.startIndex + place] == dash }
-        func number(_ place: Int, digits: Int) -> UInt64? {
+        func isDash(_ offset: Int) -> Bool { text[text.startIndex + offset] == dash }
+        func number(_ offset: Int, digits: Int) -> UInt64? {
             var number: UInt64 = 0
-            for byte in text[(text.startIndex + place)..<(text.startIndex + place + digits)] {
+            for byte in text[(text.startIndex + offset)..<(text.startIndex + offset + digits)] {
                 switch byte {
                 case UInt8(ascii: "0")...UInt8(ascii: "9"):
                     number = number << 4 | UInt64(byte - UInt8(ascii: "0"))

@@ -9,11 +9,11 @@ public enum PeerMessage: Sendable, Equatable {
     /// Client writes that a follower forwards to the leader.
     case forward(Forward)
     /// The leader rejected forwarded writes, so they are not in any log.
-    case forwardRefused(ForwardRefusal)
+    case forwardRejected(ForwardRejection)
     /// Asks the leader to transfer leadership to that node, or to the most up-to-date one.
     case transfer(to: NodeID?)
     /// A message from one participant to another's inbox.
-    case note(Note)
+    case inbox(InboxMessage)
     /// A step in the comparison of the replicas' states.
     indirect case digest(DigestMessage)
 }
@@ -28,24 +28,24 @@ public struct Forward: Sendable, Equatable {
     /// Encoded commands, to be proposed in this order.
     public var commands: [[UInt8]]
     /// The traces of those commands that have one, in the order of the commands.
-    public var traces: [Traced]
+    public var traces: [TracedCommand]
 
     /// The trace context of a command. It is sent to the leader but not written to the log.
-    public struct Traced: Sendable, Equatable {
+    public struct TracedCommand: Sendable, Equatable {
         /// The command's index in `commands`.
-        public var place: Int
+        public var index: Int
         /// The trace context, with the forwarding node's span.
         public var trace: TraceContext
 
         /// Creates a traced command.
-        public init(place: Int, trace: TraceContext) {
-            self.place = place
+        public init(index: Int, trace: TraceContext) {
+            self.index = index
             self.trace = trace
         }
     }
 
     /// Creates a forward message.
-    public init(term: Term, commands: [[UInt8]], traces: [Traced] = []) {
+    public init(term: Term, commands: [[UInt8]], traces: [TracedCommand] = []) {
         self.term = term
         self.commands = commands
         self.traces = traces
@@ -56,7 +56,7 @@ public struct Forward: Sendable, Equatable {
 }
 
 /// The response to forwarded writes that were not proposed.
-public struct ForwardRefusal: Sendable, Equatable {
+public struct ForwardRejection: Sendable, Equatable {
     /// The reason for a rejection.
     public enum Reason: UInt8, Sendable {
         /// The receiver is not the leader of that term.
@@ -83,7 +83,7 @@ public struct ForwardRefusal: Sendable, Equatable {
 }
 
 /// A message for the inbox of a participant, delivered at most once and not kept on disk.
-public struct Note: Sendable, Equatable {
+public struct InboxMessage: Sendable, Equatable {
     /// The sender's self-declared name.
     public var sender: String
     /// The node whose inbox it is for.

@@ -18,7 +18,7 @@ extension Replica {
             if isPlanted(.appliesByOwnClock) {
                 Command.setTime(WallTime(milliseconds: now.nanoseconds / 1_000_000), in: &entry.payload)
             }
-            if entry.term > appliedTerm { enter(entry.term, at: now) }
+            if entry.term > appliedTerm { beginAppliedTerm(entry.term, at: now) }
             switch entry.kind {
             case .command: guard apply(entry, at: now, into: &effects) else { break entries }
             case .noop: keyspace.skip(index: entry.index, term: entry.term)
@@ -43,23 +43,23 @@ extension Replica {
     private mutating func apply(
         _ entry: Entry, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
-        let limit = entry.index == putOff ? .max : limits.changesPerTurn
+        let limit = entry.index == deferredIndex ? .max : limits.changesPerTurn
         let outcome = keyspace.apply(
             encoded: entry.payload, index: entry.index, term: entry.term, limit: limit)
         guard let outcome else {
-            putOff = entry.index
+            deferredIndex = entry.index
             return false
         }
         if !writes.isEmpty, let id = Command.requestID(of: entry.payload), let pending = writes.remove(id) {
-            effects.append(.answered(token: pending.token, id, outcome))
+            effects.append(.applied(token: pending.token, id, outcome))
         }
-        takeNews(at: now, into: &effects)
+        handleStoreEvents(at: now, into: &effects)
         return true
     }
 
     /// Resends the writes from earlier terms when the first entry of `term` is applied. Terms never decrease
     /// along the log, so those not yet applied can never be committed.
-    private mutating func enter(_ term: Term, at now: Instant) {
+    private mutating func beginAppliedTerm(_ term: Term, at now: Instant) {
         appliedTerm = term
         guard !writes.isEmpty else { return }
         var fence = term
@@ -68,26 +68,26 @@ extension Replica {
     }
 
     /// Records the leader's commit index. Messages can be reordered, so the maximum is kept.
-    mutating func noteCommit(of message: Message) {
+    mutating func recordLeaderCommit(of message: Message) {
         guard message.from == raft.leader, message.term == raft.term else { return }
         switch message.body {
-        case .append(let append): heardCommit = max(heardCommit, append.commit)
-        case .heartbeat(let heartbeat): heardCommit = max(heardCommit, heartbeat.leaderCommit)
-        case .installSnapshot(let reference): heardCommit = max(heardCommit, reference.position.index)
+        case .append(let append): leaderCommit = max(leaderCommit, append.commit)
+        case .heartbeat(let heartbeat): leaderCommit = max(leaderCommit, heartbeat.leaderCommit)
+        case .installSnapshot(let reference): leaderCommit = max(leaderCommit, reference.position.index)
         default: return
         }
-        hasHeardLeader = true
+        hadLeaderContact = true
     }
 
     /// Records when this node was last up to date with its leader. A leader that has committed nothing in its
     /// term may not know its predecessor's commit index, so its followers don't either.
-    mutating func noteCurrency(at now: Instant) {
+    mutating func recordFreshness(at now: Instant) {
         let isCurrent =
             raft.role == .leader
             ? raft.isReady && keyspace.appliedIndex >= raft.commit
-            : hasHeardLeader && keyspace.appliedIndex >= heardCommit && keyspace.appliedTerm == raft.term
+            : hadLeaderContact && keyspace.appliedIndex >= leaderCommit && keyspace.appliedTerm == raft.term
         if isCurrent { currentAsOf = now }
-        hasHeardLeader = false
+        hadLeaderContact = false
     }
 
     /// Requests a checkpoint when the log since the last one outgrows the data, which keeps checkpoint I/O
@@ -98,9 +98,9 @@ extension Replica {
             logBytesSinceCheckpoint > limits.checkpointLogBytes
             && logBytesSinceCheckpoint > keyspace.logicalBytes
             && keyspace.appliedIndex > checkpoint.position.index
-        guard !isCheckpointing, isDue || owesCheckpoint else { return }
+        guard !isCheckpointing, isDue || needsCheckpoint else { return }
         isCheckpointing = true
-        owesCheckpoint = false
+        needsCheckpoint = false
         logBytesSinceCheckpoint = 0
         var position = LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm)
         if isPlanted(.misnamesCheckpoint) { position = raft.lastPosition }
@@ -113,7 +113,7 @@ extension Replica {
     private mutating func replaceKeyspace(with loaded: Keyspace, at now: Instant) {
         keyspace = loaded
         if isPlanted(.installForgetsTimers) { return }
-        measureTimers(at: now)
+        restartTimers(at: now)
     }
 
     /// Replaces the state with the leader's snapshot.
@@ -134,12 +134,12 @@ extension Replica {
             // A snapshot does not list its commands. It may include pending writes, except those of a later
             // term than its last entry.
             for id in writes.sent(before: position.term.next) {
-                var mayResend = writes[id]?.isRefused == true
+                var mayResend = writes[id]?.isRejected == true
                 if isPlanted(.resendsAfterInstall) { mayResend = true }
                 if mayResend {
                     writes.markUnsent(id, until: now + limits.leaderWait)
                 } else if let pending = writes.remove(id) {
-                    effects.append(.refused(token: pending.token, id, .unknown))
+                    effects.append(.rejected(token: pending.token, id, .unknown))
                 }
             }
         }

@@ -16,7 +16,7 @@ extension Replica {
     }
 
     /// Sets the peers that are out of service, so that leadership is not transferred to them.
-    public mutating func avoid(_ peers: [NodeID]) { raft.avoid(peers) }
+    public mutating func setOutOfServicePeers(_ peers: [NodeID]) { raft.setOutOfServicePeers(peers) }
 
     /// Changes the state without a log entry, to test the consistency check.
     package mutating func injectDivergence(_ value: UInt8) { keyspace.injectDivergence(value) }

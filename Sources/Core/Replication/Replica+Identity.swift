@@ -27,8 +27,8 @@ extension Replica {
         guard keyspace.agreedLevel >= .historyIdentity else { return }
         // After a restore this command goes first in every batch, so that no other command is numbered before
         // the counters have advanced.
-        let leadsBatch = keyspace.history.isPendingRestore && !proposals.isEmpty
-        guard leadsBatch || now >= historyProposal.retryAt else { return }
+        let goesFirst = keyspace.history.isPendingRestore && !proposals.isEmpty
+        guard goesFirst || now >= historyProposal.retryAt else { return }
         historyProposal.retryAt = now + limits.timerRetry
         let id = historyProposal.id ?? HistoryID(max(1, entropy))
         historyProposal.id = id

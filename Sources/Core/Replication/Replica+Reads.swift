@@ -16,7 +16,7 @@ struct PendingReads: Sendable {
         var tokens: [UInt64]
         var reads: [Pending]
         /// When to retry, because the request or its response may be lost.
-        var askAgainAt: Instant
+        var resendAt: Instant
     }
     struct Barrier: Sendable {
         var index: LogIndex
@@ -38,9 +38,9 @@ struct PendingReads: Sendable {
 
     /// Returns when the next read index request is due, assuming a known leader and at most `limit` rounds in
     /// flight.
-    func nextQuestion(limit: Int) -> Instant {
+    func nextRequest(limit: Int) -> Instant {
         var next = Instant.never
-        for round in rounds { next = min(next, round.askAgainAt) }
+        for round in rounds { next = min(next, round.resendAt) }
         return waiting.isEmpty || rounds.count >= limit ? next : min(next, retryAt)
     }
 
@@ -52,40 +52,40 @@ struct PendingReads: Sendable {
     }
 
     /// Starts a round for all waiting reads and returns its token.
-    mutating func startRound(askAgainAt: Instant) -> UInt64 {
+    mutating func startRound(resendAt: Instant) -> UInt64 {
         lastToken += 1
-        rounds.append(Round(tokens: [lastToken], reads: waiting, askAgainAt: askAgainAt))
+        rounds.append(Round(tokens: [lastToken], reads: waiting, resendAt: resendAt))
         waiting = []
         return lastToken
     }
 
     /// Returns a new token for a round whose retry is due, if there is one.
-    mutating func renewRound(at now: Instant, askAgainAt: Instant) -> UInt64? {
-        guard let place = rounds.firstIndex(where: { $0.askAgainAt <= now }) else { return nil }
+    mutating func renewRound(at now: Instant, resendAt: Instant) -> UInt64? {
+        guard let slot = rounds.firstIndex(where: { $0.resendAt <= now }) else { return nil }
         lastToken += 1
-        rounds[place].tokens.append(lastToken)
-        rounds[place].askAgainAt = askAgainAt
+        rounds[slot].tokens.append(lastToken)
+        rounds[slot].resendAt = resendAt
         return lastToken
     }
 
     /// Schedules a retry of all rounds in flight, no later than `instant`, because they may be lost.
-    mutating func askAgain(at instant: Instant) {
-        for place in rounds.indices { rounds[place].askAgainAt = min(rounds[place].askAgainAt, instant) }
+    mutating func resend(at instant: Instant) {
+        for slot in rounds.indices { rounds[slot].resendAt = min(rounds[slot].resendAt, instant) }
     }
 
     /// Completes the round with this token and returns its reads.
     mutating func endRound(_ token: UInt64) -> [Pending]? {
-        guard let place = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return nil }
-        return rounds.remove(at: place).reads
+        guard let slot = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return nil }
+        return rounds.remove(at: slot).reads
     }
 
     /// Handles a failed request. If its round has no other in flight, the reads wait for a new round at
     /// `instant` or later, and for a leader until `leaderDeadline`.
     mutating func failRound(_ token: UInt64, retryAt instant: Instant, until leaderDeadline: Instant) {
-        guard let place = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return }
-        rounds[place].tokens.removeAll { $0 == token }
-        guard rounds[place].tokens.isEmpty else { return }
-        for var read in rounds.remove(at: place).reads {
+        guard let slot = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return }
+        rounds[slot].tokens.removeAll { $0 == token }
+        guard rounds[slot].tokens.isEmpty else { return }
+        for var read in rounds.remove(at: slot).reads {
             read.leaderDeadline = leaderDeadline
             waiting.append(read)
         }
@@ -110,9 +110,9 @@ struct PendingReads: Sendable {
             }
         }
         waiting = keep(waiting, isWaiting: true)
-        for place in rounds.indices { rounds[place].reads = keep(rounds[place].reads) }
+        for slot in rounds.indices { rounds[slot].reads = keep(rounds[slot].reads) }
         rounds.removeAll { $0.reads.isEmpty }
-        for place in barriers.indices { barriers[place].reads = keep(barriers[place].reads) }
+        for slot in barriers.indices { barriers[slot].reads = keep(barriers[slot].reads) }
         barriers.removeAll { $0.reads.isEmpty }
         earliestDeadline = earliest
         count -= expired.count
@@ -122,11 +122,11 @@ struct PendingReads: Sendable {
 
 extension Replica {
     /// Handles a client's linearizable read.
-    mutating func take(
+    mutating func handle(
         read token: UInt64, until deadline: Instant, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
         guard reads.count < limits.pendingReads else {
-            effects.append(.readRefused(token: token, .overloaded))
+            effects.append(.readRejected(token: token, .overloaded))
             return
         }
         let leaderDeadline = raft.leader == nil ? now + limits.leaderWait : .never
@@ -138,21 +138,21 @@ extension Replica {
     mutating func startReadRound(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard raft.leader != nil else { return }
         // A leader needs no retry: its round ends, at the latest, when it steps down.
-        let askAgainAt =
+        let resendAt =
             raft.role == .leader ? Instant.never : now + max(limits.readRetry, .milliseconds(1))
-        while let token = reads.renewRound(at: now, askAgainAt: askAgainAt) {
+        while let token = reads.renewRound(at: now, resendAt: resendAt) {
             stepRaft(.read(token: token), at: now, into: &effects)
         }
         guard !reads.waiting.isEmpty, reads.retryAt <= now, reads.rounds.count < limits.readRounds else {
             return
         }
-        let token = reads.startRound(askAgainAt: askAgainAt)
+        let token = reads.startRound(resendAt: resendAt)
         stepRaft(.read(token: token), at: now, into: &effects)
     }
 
     /// Handles the leader's confirmation that it was still leader when the round began.
     mutating func finishRound(_ token: UInt64, at index: LogIndex, into effects: inout [ReplicaEffect]) {
-        heardCommit = max(heardCommit, index)
+        leaderCommit = max(leaderCommit, index)
         guard let ready = reads.endRound(token) else { return }
         if isPlanted(.readsBeforeApplied) { return release(ready, into: &effects) }
         if keyspace.appliedIndex >= index {

@@ -12,9 +12,9 @@ extension Replica {
     public static let tolerance: Int64 = 3_000
     /// A clock set back by more than this many milliseconds is trusted only after a delay. Time zone errors
     /// are smaller, but a clock without a battery may have been reset.
-    public static let longestError: Int64 = 26 * 3_600_000
+    public static let maxClockError: Int64 = 26 * 3_600_000
     /// How long such a clock must stay behind before it is trusted.
-    private static let doubt = Instant.Span.seconds(60)
+    private static let confirmationDelay = Instant.TimeAmount.seconds(60)
     /// The earliest plausible time: 2026-11-01.
     public static let oldestTime = WallTime(milliseconds: 1_793_491_200_000)
 
@@ -27,7 +27,7 @@ extension Replica {
     mutating func correctTime(at now: Instant, wall: WallTime) {
         if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
         guard isAhead(of: wall) else { return timing.aheadSince = nil }
-        var level = max(keyspace.agreedLevel, limits.leastLevel)
+        var level = max(keyspace.agreedLevel, limits.minLevel)
         if isPlanted(.ignoresAgreedLevel) { level = .newest }
         guard level >= .timeTurnsBack, raft.role == .leader,
             keyspace.appliedTerm == raft.term, raft.transferTarget == nil
@@ -35,24 +35,27 @@ extension Replica {
         let since = timing.aheadSince ?? now
         timing.aheadSince = since
         let error = keyspace.lastTime.milliseconds - wall.milliseconds
-        guard error <= Self.longestError || now - since >= Self.doubt, timing.nextTurnBack <= now else {
+        guard error <= Self.maxClockError || now - since >= Self.confirmationDelay, timing.nextTurnBack <= now
+        else {
             return
         }
         timing.nextTurnBack = now + limits.timerRetry
-        propose(.timers(.turnBack(term: raft.term, to: wall)), wall: wall, first: true)
+        propose(.timers(.rewind(term: raft.term, to: wall)), wall: wall, first: true)
     }
 }
 
 extension Operation {
     /// Converts absolute start times into delays from `wall`, for use while the log's time is ahead.
-    func counting(from wall: WallTime) -> Operation {
+    func withRelativeStart(from wall: WallTime) -> Operation {
         if case .fenced(let fences, let operation) = self {
-            return .fenced(fences, operation.counting(from: wall))
+            return .fenced(fences, operation.withRelativeStart(from: wall))
         }
         switch action {
-        case let add as AddTask: return .act(AddTask(add.task.counting(from: wall)))
+        case let add as AddTask: return .act(AddTask(add.task.withRelativeStart(from: wall)))
         case let add as AddTaskBatch:
-            let items = add.batch.items.map { TaskBatch.Item($0.task.counting(from: wall), after: $0.after) }
+            let items = add.batch.items.map {
+                TaskBatch.Item($0.task.withRelativeStart(from: wall), after: $0.after)
+            }
             // The dependencies are unchanged, so the batch still has no cycle.
             return (try? TaskBatch(items)).map { .act(AddTaskBatch($0)) } ?? self
         default: return self
@@ -61,7 +64,7 @@ extension Operation {
 }
 
 extension NewTask {
-    fileprivate func counting(from wall: WallTime) -> NewTask {
+    fileprivate func withRelativeStart(from wall: WallTime) -> NewTask {
         guard case .at(let time) = start else { return self }
         var task = self
         task.start = .after(max(0, time.milliseconds - wall.milliseconds))

@@ -28,9 +28,9 @@ extension Replica {
         /// The earliest time at which another batch is fired while one is in flight.
         var retryAt = Instant.zero
         /// The earliest time at which remaining times are recorded again.
-        var nextNotes = Instant.zero
+        var nextRecording = Instant.zero
         /// The timers for absolute wall-clock times.
-        var dates = TimesOfDay()
+        var dates = WallClockTimers()
         /// Since when the log's time has been ahead of this leader's clock; nil if it is not.
         var aheadSince: Instant?
         /// The earliest time of the next proposal to set the log's time back.
@@ -43,10 +43,10 @@ extension Replica {
     public var timers: TimerQueue { timing.queue }
 
     /// Restarts all timers from a restored state.
-    mutating func measureTimers(at now: Instant) {
+    mutating func restartTimers(at now: Instant) {
         timing = Timing()
         // Discard earlier events: the rows already reflect them.
-        _ = keyspace.takeNews()
+        _ = keyspace.takeNotifications()
         var queue = TimerQueue()
         keyspace.coordination.forEachTimer { number, duration, remaining in
             var deadline = now + .milliseconds(Int(remaining))
@@ -55,19 +55,19 @@ extension Replica {
         }
         timing.queue = queue
         // No time was measured while this node was down, and all nodes may have been down.
-        keyspace.coordination.forEachDate { number, time in
+        keyspace.coordination.forEachDeadline { number, time in
             timing.dates.insert(number, time, isExact: false)
         }
     }
 
     /// Handles the events produced by the entry just applied: updates timers and notifies waiters.
-    mutating func takeNews(at now: Instant, into effects: inout [ReplicaEffect]) {
-        for news in keyspace.takeNews() {
-            switch news {
+    mutating func handleStoreEvents(at now: Instant, into effects: inout [ReplicaEffect]) {
+        for event in keyspace.takeNotifications() {
+            switch event {
             case .armed(let number, let milliseconds):
-                let duration = Instant.Span.milliseconds(Int(milliseconds))
+                let duration = Instant.TimeAmount.milliseconds(Int(milliseconds))
                 timing.queue.arm(number, at: now + duration, duration: duration, now: now)
-            case .dated(let number, let time, let isExact):
+            case .deadline(let number, let time, let isExact):
                 timing.dates.insert(number, time, isExact: isExact)
             case .disarmed(let number):
                 timing.queue.disarm(number)
@@ -76,7 +76,7 @@ extension Replica {
             case .settled(let request, let outcome):
                 effects.append(.settled(request, .coordinated(outcome)))
             case .changed(let row): effects.append(.changed(row))
-            case .stepped(let step): effects.append(.stepped(step))
+            case .transitioned(let step): effects.append(.stepped(step))
             case .announced(let request, let announcement):
                 effects.append(.announced(request, announcement))
             case .messageEnded(let number, let wasTaken):
@@ -120,16 +120,16 @@ extension Replica {
                 propose(.timers(.fire(term: raft.term, numbers)), wall: wall)
             }
         }
-        if timing.nextNotes <= now, timing.queue.nextNote() <= now {
-            let left = timing.queue.takeNotes(at: now, limit: limits.timersPerNote)
+        if timing.nextRecording <= now, timing.queue.nextRecording() <= now {
+            let left = timing.queue.takeRecordings(at: now, limit: limits.timersPerRecording)
             // Record the rest after a short delay, because applying all at once would block other requests.
-            let isAll = left.count < limits.timersPerNote
-            timing.nextNotes = now + (isAll ? .seconds(1) : limits.notePause)
-            let noted = left.map { left in
+            let isAll = left.count < limits.timersPerRecording
+            timing.nextRecording = now + (isAll ? .seconds(1) : limits.recordingInterval)
+            let remaining = left.map { left in
                 // Round up, so that recording never shortens the remaining time.
-                TimerCommand.TimeLeft(number: left.number, milliseconds: left.left.milliseconds + 1)
+                TimerCommand.RemainingTime(number: left.number, milliseconds: left.left.milliseconds + 1)
             }
-            if !noted.isEmpty { propose(.timers(.elapsed(term: raft.term, noted)), wall: wall) }
+            if !remaining.isEmpty { propose(.timers(.elapsed(term: raft.term, remaining)), wall: wall) }
         }
     }
 
@@ -137,7 +137,7 @@ extension Replica {
         timing.term = raft.term
         timing.firing = []
         timing.retryAt = now
-        timing.nextNotes = now
+        timing.nextRecording = now
         var queue = timing.queue
         keyspace.coordination.forEachTimer { number, _, remaining in
             queue.shorten(number, to: now + .milliseconds(Int(remaining)))
@@ -146,7 +146,7 @@ extension Replica {
     }
 
     /// Schedules the next timer check, after this turn's entries are applied.
-    mutating func noteTimers(at now: Instant, wall: WallTime) {
+    mutating func scheduleTimerCheck(at now: Instant, wall: WallTime) {
         guard timing.term != nil else {
             // A leader that has just applied the first entry of its term begins at once.
             let isReady = raft.role == .leader && keyspace.appliedTerm == raft.term
@@ -154,7 +154,7 @@ extension Replica {
                 isReady && raft.transferTarget == nil && timing.queue.count > 0 ? now : .never
             return
         }
-        var next = max(timing.queue.nextNote(), timing.nextNotes)
+        var next = max(timing.queue.nextRecording(), timing.nextRecording)
         let due = timing.queue.nextDue()
         next = min(next, timing.firing.isEmpty ? due : max(due, timing.retryAt))
         if let wait = timing.dates.nextWait(at: wall) { next = min(next, now + wait) }

@@ -6,7 +6,7 @@ extension Replica {
     /// Whether the state has users, or an unapplied entry may create the first one. The commit index on disk
     /// can lag, so a restarted node may have applied such an entry before it stopped.
     public var mayHaveUsers: Bool {
-        if keyspace.access.isFounded { return true }
+        if keyspace.access.isBootstrapped { return true }
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             if entry.kind == .command, let command = try? Command(decoding: entry.payload),

@@ -11,18 +11,18 @@ struct PendingWrites: Sendable {
         var mayForward: Bool
         var trace: TraceContext?
         /// Whether the node itself issued the write.
-        var isOwn: Bool
+        var isInternal: Bool
         /// The deadline for finding a leader.
         var leaderDeadline: Instant
         /// The term in which it was proposed or forwarded; nil while it is definitely not in any log.
         var sentTerm: Term?
         /// Whether that term's leader rejected it, so that it waits for the next leader.
-        var isRefused = false
+        var isRejected = false
         /// The number of times that it was proposed or forwarded, excluding attempts known to have failed.
-        var openSends = 0
+        var openAttempts = 0
 
         /// Whether it is certain that it will not be committed unless it is sent again.
-        var isInNoLog: Bool { sentTerm == nil || isRefused }
+        var isInNoLog: Bool { sentTerm == nil || isRejected }
         /// When it times out.
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
@@ -31,7 +31,7 @@ struct PendingWrites: Sendable {
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
     /// The number of internal writes.
-    private var ownCount = 0
+    private var internalCount = 0
     /// Not yet sent, in the order of arrival.
     var waiting: [RequestID] = []
     /// To be forwarded at the end of this turn, in the order of arrival.
@@ -42,7 +42,7 @@ struct PendingWrites: Sendable {
     private(set) var earliestDeadline = Instant.never
 
     /// The number of writes from clients.
-    var clientCount: Int { byRequest.count - ownCount }
+    var clientCount: Int { byRequest.count - internalCount }
     var isEmpty: Bool { byRequest.isEmpty }
 
     subscript(id: RequestID) -> Pending? { byRequest[id] }
@@ -50,7 +50,7 @@ struct PendingWrites: Sendable {
     mutating func insert(_ pending: Pending, as id: RequestID) {
         byRequest[id] = pending
         bytes += pending.payload.count
-        if pending.isOwn { ownCount += 1 }
+        if pending.isInternal { internalCount += 1 }
         waiting.append(id)
         earliestDeadline = min(earliestDeadline, pending.expiry)
     }
@@ -58,21 +58,21 @@ struct PendingWrites: Sendable {
     mutating func remove(_ id: RequestID) -> Pending? {
         guard let pending = byRequest.removeValue(forKey: id) else { return nil }
         bytes -= pending.payload.count
-        if pending.isOwn { ownCount -= 1 }
+        if pending.isInternal { internalCount -= 1 }
         return pending
     }
 
     /// Marks a write as sent in `term`.
     mutating func markSent(_ id: RequestID, in term: Term) {
         byRequest[id]?.sentTerm = term
-        byRequest[id]?.openSends += 1
+        byRequest[id]?.openAttempts += 1
     }
 
     /// Requeues a write that is definitely not in any log. It waits for a leader until `leaderDeadline`.
     mutating func markUnsent(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.sentTerm != nil else { return }
         pending.sentTerm = nil
-        pending.isRefused = false
+        pending.isRejected = false
         pending.leaderDeadline = leaderDeadline
         earliestDeadline = min(earliestDeadline, pending.expiry)
         byRequest[id] = pending
@@ -81,9 +81,9 @@ struct PendingWrites: Sendable {
 
     /// Marks a write as rejected by its term's leader. It waits for an entry of a later term to be applied,
     /// until `leaderDeadline`.
-    mutating func markRefused(_ id: RequestID, until leaderDeadline: Instant) {
+    mutating func markRejected(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.sentTerm != nil else { return }
-        pending.isRefused = true
+        pending.isRejected = true
         pending.leaderDeadline = leaderDeadline
         earliestDeadline = min(earliestDeadline, pending.expiry)
         byRequest[id] = pending
@@ -91,15 +91,15 @@ struct PendingWrites: Sendable {
 
     /// Records that one attempt was lost. The report may be late and refer to any attempt, so the write is
     /// requeued only when all attempts have failed.
-    mutating func noteLost(_ id: RequestID, until leaderDeadline: Instant) {
-        guard var pending = byRequest[id], pending.openSends > 0 else { return }
-        pending.openSends -= 1
+    mutating func recordLost(_ id: RequestID, until leaderDeadline: Instant) {
+        guard var pending = byRequest[id], pending.openAttempts > 0 else { return }
+        pending.openAttempts -= 1
         byRequest[id] = pending
-        if pending.openSends == 0 { markUnsent(id, until: leaderDeadline) }
+        if pending.openAttempts == 0 { markUnsent(id, until: leaderDeadline) }
     }
 
     /// Records that one attempt was rejected.
-    mutating func noteRefused(_ id: RequestID) { byRequest[id]?.openSends -= 1 }
+    mutating func recordRejected(_ id: RequestID) { byRequest[id]?.openAttempts -= 1 }
 
     /// Those sent in a term before `term`, in a fixed order.
     func sent(before term: Term) -> [RequestID] {
@@ -126,41 +126,41 @@ struct PendingWrites: Sendable {
 
 extension Replica {
     /// Handles a client's write.
-    mutating func take(
+    mutating func handle(
         _ write: Write, at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
-        func refuse(_ reason: WriteRefusal) {
-            effects.append(.refused(token: write.token, write.requestID, reason))
+        func reject(_ reason: WriteRejection) {
+            effects.append(.rejected(token: write.token, write.requestID, reason))
         }
-        if raft.role != .leader && !write.mayForward { return refuse(.notLeader) }
-        if lacksRoom(for: write.operation) { return refuse(.storageFull) }
+        if raft.role != .leader && !write.mayForward { return reject(.notLeader) }
+        if exceedsAllowance(for: write.operation) { return reject(.storageFull) }
         let isFull = writes.clientCount >= limits.pendingWrites || writes.bytes >= limits.pendingBytes
-        if isFull && !write.isOwn { return refuse(.overloaded) }
+        if isFull && !write.isInternal { return reject(.overloaded) }
         var operation = write.operation
-        if isAhead(of: wall) { operation = operation.counting(from: wall) }
-        if keyspace.agreedLevel < .contentTypes { operation = operation.withoutTypes }
+        if isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
+        if keyspace.agreedLevel < .contentTypes { operation = operation.withoutContentTypes }
         if isPlanted(.checksFencesWhenAsked), case .fenced(let fences, let inner) = operation {
             // Replace a stale fence's token with one that never matches.
             let checked = fences.map { fence in
-                let isHeld = keyspace.isHeld(fence.seat, token: fence.token)
-                return isHeld ? fence : Fence(fence.seat, token: 0)
+                let isHeld = keyspace.isHeld(fence.lock, token: fence.token)
+                return isHeld ? fence : Fence(fence.lock, token: 0)
             }
             operation = .fenced(checked, inner)
         }
         let command = Command(
             requestID: write.requestID, time: wall, operation: operation, principal: write.principal,
-            once: write.once)
+            idempotencyKey: write.idempotencyKey)
         writes.insert(
             PendingWrites.Pending(
                 token: write.token, payload: command.encode(), deadline: write.deadline,
-                mayForward: write.mayForward, trace: write.trace, isOwn: write.isOwn,
+                mayForward: write.mayForward, trace: write.trace, isInternal: write.isInternal,
                 leaderDeadline: now + limits.leaderWait),
             as: write.requestID)
     }
 
     /// Whether this node is a leader that is low on disk space, with no successor about to take over.
     /// Otherwise writes wait for a leader or are forwarded.
-    public var refusesWrites: Bool {
+    public var rejectsWrites: Bool {
         isShortOfSpace && raft.role == .leader && (raft.transferTarget == nil || raft.isLastResort)
     }
 
@@ -177,8 +177,8 @@ extension Replica {
         writes.waiting.removeAll(keepingCapacity: true)
         for id in waiting {
             guard let pending = writes[id], pending.sentTerm == nil else { continue }
-            if refusesWrites, Command.needsRoom(encoded: pending.payload) {
-                refuse(id, .storageFull, into: &effects)
+            if rejectsWrites, Command.consumesSpace(encoded: pending.payload) {
+                reject(id, .storageFull, into: &effects)
             } else if raft.role == .leader {
                 writes.markSent(id, in: raft.term)
                 proposals.append(
@@ -187,7 +187,7 @@ extension Replica {
                 writes.markSent(id, in: raft.term)
                 writes.toForward.append(id)
             } else {
-                refuse(id, .notLeader, into: &effects)
+                reject(id, .notLeader, into: &effects)
             }
         }
     }
@@ -230,7 +230,7 @@ extension Replica {
                 size = 0
             }
             if let trace = pending.trace {
-                forward.traces.append(Forward.Traced(place: forward.commands.count, trace: trace))
+                forward.traces.append(Forward.TracedCommand(index: forward.commands.count, trace: trace))
             }
             forward.commands.append(pending.payload)
             size += pending.payload.count
@@ -239,18 +239,18 @@ extension Replica {
     }
 
     /// Handles writes forwarded by a follower.
-    mutating func take(
+    mutating func handle(
         _ forward: Forward, from peer: NodeID, wall: WallTime, into effects: inout [ReplicaEffect]
     ) {
         var isOwnTerm = raft.term == forward.term
         if isPlanted(.takesForwardOfOtherTerm) { isOwnTerm = true }
-        let leads = raft.role == .leader && isOwnTerm && raft.transferTarget == nil
-        let reason: ForwardRefusal.Reason = leads ? .storageFull : .notLeader
-        var refused: [RequestID] = []
+        let isLeader = raft.role == .leader && isOwnTerm && raft.transferTarget == nil
+        let reason: ForwardRejection.Reason = isLeader ? .storageFull : .notLeader
+        var rejected: [RequestID] = []
         for var payload in forward.commands {
             guard let id = Command.requestID(of: payload) else { continue }
-            guard leads, !lacksRoom(forEncoded: payload) else {
-                refused.append(id)
+            guard isLeader, !exceedsAllowance(forEncoded: payload) else {
+                rejected.append(id)
                 continue
             }
             // Commit times come from the leader's clock, not the follower's.
@@ -258,67 +258,69 @@ extension Replica {
             proposals.append(
                 QueuedProposal(requestID: id, term: forward.term, origin: peer, payload: payload))
         }
-        for traced in forward.traces where forward.commands.indices.contains(traced.place) {
-            guard let id = Command.requestID(of: forward.commands[traced.place]) else { continue }
-            effects.append(.traced(id, traced.trace, from: peer, refused.contains(id) ? reason : nil))
+        for traced in forward.traces where forward.commands.indices.contains(traced.index) {
+            guard let id = Command.requestID(of: forward.commands[traced.index]) else { continue }
+            effects.append(.traced(id, traced.trace, from: peer, rejected.contains(id) ? reason : nil))
         }
-        if !refused.isEmpty {
-            let answer = ForwardRefusal(term: forward.term, reason: reason, requests: refused)
-            effects.append(.send(.forwardRefused(answer), to: peer))
+        if !rejected.isEmpty {
+            let response = ForwardRejection(term: forward.term, reason: reason, requests: rejected)
+            effects.append(.send(.forwardRejected(response), to: peer))
         }
     }
 
     /// Handles the leader's rejection of forwarded writes.
-    mutating func take(
-        _ refusal: ForwardRefusal, from peer: NodeID, at now: Instant, into effects: inout [ReplicaEffect]
+    mutating func handle(
+        _ rejection: ForwardRejection, from peer: NodeID, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
-        for id in refusal.requests {
-            guard writes[id]?.sentTerm == refusal.term else { continue }
-            writes.noteRefused(id)
-            switch refusal.reason {
-            case .notLeader where raft.term > refusal.term:
+        for id in rejection.requests {
+            guard writes[id]?.sentTerm == rejection.term else { continue }
+            writes.recordRejected(id)
+            switch rejection.reason {
+            case .notLeader where raft.term > rejection.term:
                 writes.markUnsent(id, until: now + limits.leaderWait)
             // The leader is transferring leadership or has stepped down, and this term has no other.
-            case .notLeader: writes.markRefused(id, until: now + limits.leaderWait)
-            case .overloaded: refuse(id, .overloaded, into: &effects)
-            case .storageFull: refuse(id, .storageFull, into: &effects)
+            case .notLeader: writes.markRejected(id, until: now + limits.leaderWait)
+            case .overloaded: reject(id, .overloaded, into: &effects)
+            case .storageFull: reject(id, .storageFull, into: &effects)
             }
         }
     }
 
     /// Handles Raft's rejection of the last `count` proposals of this turn.
-    mutating func refuseProposals(
-        _ count: Int, _ reason: ProposalRefusal, at now: Instant, into effects: inout [ReplicaEffect]
+    mutating func rejectProposals(
+        _ count: Int, _ reason: ProposalRejection, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
         let isOverloaded = reason == .tooMuchUncommitted
-        var answers: [(peer: NodeID, refusal: ForwardRefusal)] = []
+        var responses: [(peer: NodeID, refusal: ForwardRejection)] = []
         for proposal in proposals.suffix(count) {
             guard let origin = proposal.origin else {
-                writes.noteRefused(proposal.requestID)
+                writes.recordRejected(proposal.requestID)
                 if isOverloaded {
-                    refuse(proposal.requestID, .overloaded, into: &effects)
+                    reject(proposal.requestID, .overloaded, into: &effects)
                 } else {
                     writes.markUnsent(proposal.requestID, until: now + limits.leaderWait)
                 }
                 continue
             }
-            if let last = answers.last, last.peer == origin, last.refusal.term == proposal.term {
-                answers[answers.count - 1].refusal.requests.append(proposal.requestID)
+            if let last = responses.last, last.peer == origin, last.refusal.term == proposal.term {
+                responses[responses.count - 1].refusal.requests.append(proposal.requestID)
             } else {
                 // Use the sender's term, because this node's may have advanced.
-                let refusal = ForwardRefusal(
+                let rejection = ForwardRejection(
                     term: proposal.term, reason: isOverloaded ? .overloaded : .notLeader,
                     requests: [proposal.requestID])
-                answers.append((origin, refusal))
+                responses.append((origin, rejection))
             }
         }
-        for answer in answers { effects.append(.send(.forwardRefused(answer.refusal), to: answer.peer)) }
+        for response in responses {
+            effects.append(.send(.forwardRejected(response.refusal), to: response.peer))
+        }
     }
 
-    private mutating func refuse(
-        _ id: RequestID, _ reason: WriteRefusal, into effects: inout [ReplicaEffect]
+    private mutating func reject(
+        _ id: RequestID, _ reason: WriteRejection, into effects: inout [ReplicaEffect]
     ) {
         guard let pending = writes.remove(id) else { return }
-        effects.append(.refused(token: pending.token, id, reason))
+        effects.append(.rejected(token: pending.token, id, reason))
     }
 }

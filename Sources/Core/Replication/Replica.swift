@@ -28,39 +28,39 @@ public struct Replica: Sendable {
         /// changes added to the history at a time.
         public var changesPerTurn = 4_096
         /// The interval between two such batches of history, which leaves most of the time for other work.
-        public var historyPause = Instant.Span.milliseconds(4)
+        public var historyInterval = Instant.TimeAmount.milliseconds(4)
         /// A checkpoint is due when the log since the last one outgrows both this and the data.
         public var checkpointLogBytes = 64 << 20
         /// How long a write or read waits for a leader to be found.
-        public var leaderWait = Instant.Span.seconds(2)
+        public var leaderWait = Instant.TimeAmount.seconds(2)
         /// The time after which a read index request without a response is retried.
-        public var readRetry = Instant.Span.milliseconds(300)
+        public var readRetry = Instant.TimeAmount.milliseconds(300)
         /// The delay before retrying after the leader was unreachable.
-        public var backOff = Instant.Span.milliseconds(5)
+        public var backOff = Instant.TimeAmount.milliseconds(5)
         /// The maximum number of read rounds in flight. Later reads share the next round.
         public var readRounds = 4
         /// The maximum number of timers fired by one command.
         public var timersPerFiring = 64
         /// The maximum number of timers whose remaining time is recorded in one entry.
-        public var timersPerNote = 128
+        public var timersPerRecording = 128
         /// The delay before the next such entry if more remain, which limits them to a few percent of the
         /// node's time.
-        public var notePause = Instant.Span.milliseconds(25)
+        public var recordingInterval = Instant.TimeAmount.milliseconds(25)
         /// The time after which a timer is fired again if its firing was not applied.
-        public var timerRetry = Instant.Span.seconds(1)
+        public var timerRetry = Instant.TimeAmount.seconds(1)
         /// A joining node is promoted to voter once it lags by at most this many committed entries.
         public var joiningLag: UInt64 = 1_000
         /// The format level assumed without a log entry, for simulations in which all nodes run the same
         /// build.
-        public var leastLevel = FormatLevel.first
+        public var minLevel = FormatLevel.first
         /// The number of commands proposed together to free history. Each frees four changes.
         public var freeingCommands = 1_024
         /// The interval between two such proposals, which leaves most of the node's time for other work.
-        public var freeingPause = Instant.Span.milliseconds(10)
+        public var freeingInterval = Instant.TimeAmount.milliseconds(10)
         /// How long expired history is left for client writes to free.
-        public var freeingDelay = Instant.Span.seconds(60)
+        public var freeingDelay = Instant.TimeAmount.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
-        public var digestInterval: Instant.Span? = .seconds(5)
+        public var digestInterval: Instant.TimeAmount? = .seconds(5)
 
         /// The documented defaults.
         public init() {}
@@ -99,25 +99,25 @@ public struct Replica: Sendable {
     var raftEffects: [Consensus.Effect] = []
     var appliedTerm: Term
     /// An entry deferred to the next turn.
-    var putOff: LogIndex?
+    var deferredIndex: LogIndex?
     /// The index at which to freeze a copy of the state.
     var freezeAt: LogIndex?
     var isCheckpointing = false
     /// Whether a checkpoint is due regardless of the log's size, for example because the newest one is
     /// corrupt.
-    var owesCheckpoint = false
+    var needsCheckpoint = false
     var logBytesSinceCheckpoint = 0
     /// The highest commit index reported by any leader.
-    var heardCommit = LogIndex.zero
+    var leaderCommit = LogIndex.zero
     /// Whether a message from the leader arrived in this turn.
-    var hasHeardLeader = false
+    var hadLeaderContact = false
     var nextSweep = Instant.never
     /// When to add the next batch of deferred changes to the history.
     var nextHistory = Instant.zero
     var timing = Timing()
     /// When the timers are next checked.
     var nextTimer = Instant.never
-    var room = Room()
+    var allowance = WriteAllowance()
     var historyProposal = HistoryProposal()
     /// A per-process random number, which becomes the identity of a history that has none.
     public var entropy: UInt64 = 0
@@ -161,17 +161,17 @@ public struct Replica: Sendable {
         self.appliedTerm = keyspace.appliedTerm
         self.logBytesSinceCheckpoint = logBytes
         cache.append(tail)
-        measureTimers(at: now)
+        restartTimers(at: now)
     }
 
     /// When ``ReplicaEvent/timeout`` is due.
     public var deadline: Instant {
         if keyspace.appliedIndex < raft.commit { return .zero }
-        var deadline = min(raft.deadline, nextSweep, nextTimer, room.freeAt)
+        var deadline = min(raft.deadline, nextSweep, nextTimer, allowance.freeAt)
         if keyspace.history.id == nil { deadline = min(deadline, identityDeadline) }
         if !keyspace.isHistoryComplete { deadline = min(deadline, nextHistory) }
         if canSubmit && !writes.waiting.isEmpty { deadline = min(deadline, writes.retryAt) }
-        if raft.leader != nil { deadline = min(deadline, reads.nextQuestion(limit: limits.readRounds)) }
+        if raft.leader != nil { deadline = min(deadline, reads.nextRequest(limit: limits.readRounds)) }
         return deadline
     }
 
@@ -186,17 +186,17 @@ public struct Replica: Sendable {
         case .received(let message, let peer):
             receive(message, from: peer, at: now, wall: wall, into: &effects)
         case .write(let write):
-            take(write, at: now, wall: wall, into: &effects)
+            handle(write, at: now, wall: wall, into: &effects)
         case .read(let token, let deadline):
-            take(read: token, until: deadline, at: now, into: &effects)
+            handle(read: token, until: deadline, at: now, into: &effects)
         case .persisted(let sequence):
             stepRaft(.persisted(sequence: sequence), at: now, into: &effects)
         case .undelivered(let requests):
             writes.retryAt = now + limits.backOff
-            for request in requests { writes.noteLost(request, until: now + limits.leaderWait) }
+            for request in requests { writes.recordLost(request, until: now + limits.leaderWait) }
         case .peerUnreachable(let peer):
             stepRaft(.peerUnreachable(peer), at: now, into: &effects)
-            if peer == raft.leader { reads.askAgain(at: now + limits.backOff) }
+            if peer == raft.leader { reads.resend(at: now + limits.backOff) }
         case .peerDisconnected(let peer):
             stepRaft(.peerDisconnected(peer), at: now, into: &effects)
         case .transferLeadership(let target):
@@ -210,36 +210,36 @@ public struct Replica: Sendable {
             isCheckpointing = false
             logBytesSinceCheckpoint = 0
         case .checkpointDamaged(let position):
-            owesCheckpoint = !isCheckpointing && position.index >= checkpoint.position.index
+            needsCheckpoint = !isCheckpointing && position.index >= checkpoint.position.index
         case .snapshotLoaded(let loaded, let reference):
             install(loaded, reference, at: now, into: &effects)
         case .snapshotFailed(let reference):
             stepRaft(.snapshotFailed(reference), at: now, into: &effects)
         case .storage(let isShort):
             isShortOfSpace = isShort
-            noteHindrance(at: now, into: &effects)
+            updateStorageDegraded(at: now, into: &effects)
         case .othersShortOfSpace(let areShort):
             areOthersShortOfSpace = areShort
-            noteHindrance(at: now, into: &effects)
+            updateStorageDegraded(at: now, into: &effects)
         case .memory(let bytes):
-            room.bytes = bytes
-        case .checkpointWanted:
-            wantCheckpoint(wall: wall)
+            allowance.bytes = bytes
+        case .checkpointRequested:
+            requestCheckpoint(wall: wall)
         case .stalled(let isStalled):
             self.isStalled = isStalled
-            noteHindrance(at: now, into: &effects)
+            updateStorageDegraded(at: now, into: &effects)
         case .changeMembers(let configuration):
             nextConfiguration = configuration
-        case .entitled:
-            stepRaft(.entitled, at: now, into: &effects)
-        case .overtaken:
-            stepRaft(.overtaken, at: now, into: &effects)
+        case .becameEligible:
+            stepRaft(.becameEligible, at: now, into: &effects)
+        case .linkSaturated:
+            stepRaft(.linkSaturated, at: now, into: &effects)
         case .committedElsewhere(let position):
             stepRaft(.committedElsewhere(position), at: now, into: &effects)
-        case .forgetful(let peer):
-            stepRaft(.forgetful(peer), at: now, into: &effects)
+        case .stateLost(let peer):
+            stepRaft(.stateLost(peer), at: now, into: &effects)
         case .removed(let peer):
-            stepRaft(.forgetful(peer), at: now, into: &effects)
+            stepRaft(.stateLost(peer), at: now, into: &effects)
             sweep(at: .never, into: &effects)
         case .outOfService:
             stepRaft(.outOfService, at: now, into: &effects)
@@ -258,21 +258,21 @@ public struct Replica: Sendable {
         forward(into: &effects)
         startReadRound(at: now, into: &effects)
         raft.flush(at: now, into: &raftEffects)
-        carryOut(at: now, into: &effects)
+        performRaftEffects(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
         if lacksIdentity, keyspace.history.id != nil {
             // Now instead of with the next entry, so that a restart finds the identity.
             raft.persistCommit()
             raft.flush(at: now, into: &raftEffects)
-            carryOut(at: now, into: &effects)
+            performRaftEffects(at: now, into: &effects)
         }
         if !keyspace.isHistoryComplete, now >= nextHistory {
             keyspace.continueHistory(limits.changesPerTurn)
-            nextHistory = now + limits.historyPause
+            nextHistory = now + limits.historyInterval
         }
-        noteTimers(at: now, wall: wall)
-        noteFreeing(at: now, wall: wall)
-        noteCurrency(at: now)
+        scheduleTimerCheck(at: now, wall: wall)
+        scheduleFreeing(at: now, wall: wall)
+        recordFreshness(at: now)
         cache.trim(to: limits.entryCacheBytes, applied: keyspace.appliedIndex)
         considerCheckpoint(into: &effects)
         nextSweep = min(writes.earliestDeadline, reads.earliestDeadline)
@@ -283,7 +283,7 @@ public struct Replica: Sendable {
         _ event: Consensus.Event, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
         raft.step(event, at: now, into: &raftEffects)
-        carryOut(at: now, into: &effects)
+        performRaftEffects(at: now, into: &effects)
     }
 
     private mutating func receive(
@@ -294,24 +294,24 @@ public struct Replica: Sendable {
         case .consensus(let message):
             guard message.from == peer, message.to == raft.id else { return }
             stepRaft(.received(message), at: now, into: &effects)
-            noteCommit(of: message)
+            recordLeaderCommit(of: message)
         case .forward(let forward):
-            take(forward, from: peer, wall: wall, into: &effects)
-        case .forwardRefused(let refusal):
-            take(refusal, from: peer, at: now, into: &effects)
+            handle(forward, from: peer, wall: wall, into: &effects)
+        case .forwardRejected(let rejection):
+            handle(rejection, from: peer, at: now, into: &effects)
         case .transfer(let target):
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
-        case .note(let note):
+        case .inbox(let note):
             effects.append(.deliver(note))
         case .digest: break  // The node handles these.
         }
     }
 
     /// Converts Raft's effects into the replica's.
-    private mutating func carryOut(at now: Instant, into effects: inout [ReplicaEffect]) {
+    private mutating func performRaftEffects(at now: Instant, into effects: inout [ReplicaEffect]) {
         // Indexing is safe, because performing an effect does not change the list.
-        for place in raftEffects.indices {
-            switch raftEffects[place] {
+        for position in raftEffects.indices {
+            switch raftEffects[position] {
             case .persist(let persist):
                 if persist.resetTo != nil { cache.removeAll() }
                 cache.append(persist.entries)
@@ -325,8 +325,8 @@ public struct Replica: Sendable {
                 break  // Applied at the end of the turn.
             case .transferEnded(let target, let outcome):
                 effects.append(.transferEnded(target: target, outcome))
-            case .proposalRefused(let count, let reason):
-                refuseProposals(count, reason, at: now, into: &effects)
+            case .proposalRejected(let count, let reason):
+                rejectProposals(count, reason, at: now, into: &effects)
             case .readReady(let token, let index):
                 finishRound(token, at: index, into: &effects)
             case .readFailed(let token):
@@ -358,12 +358,12 @@ public struct Replica: Sendable {
         guard now >= nextSweep else { return }
         for expired in writes.removeExpired(at: now) {
             if isPlanted(.leavesClientsWaiting) { continue }
-            var refusal: WriteRefusal = expired.write.isInNoLog ? .noLeader : .unknown
-            if isPlanted(.callsUnknownDefinite) { refusal = .noLeader }
-            effects.append(.refused(token: expired.write.token, expired.id, refusal))
+            var rejection: WriteRejection = expired.write.isInNoLog ? .noLeader : .unknown
+            if isPlanted(.callsUnknownDefinite) { rejection = .noLeader }
+            effects.append(.rejected(token: expired.write.token, expired.id, rejection))
         }
         for token in reads.removeExpired(at: now) {
-            effects.append(.readRefused(token: token, raft.leader == nil ? .noLeader : .noQuorum))
+            effects.append(.readRejected(token: token, raft.leader == nil ? .noLeader : .noQuorum))
         }
     }
 }

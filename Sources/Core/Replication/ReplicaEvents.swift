@@ -11,7 +11,7 @@ public struct Write: Sendable {
     /// The change.
     public var operation: Store.Operation
     /// The idempotency key, by which a retry is recognised.
-    public var once: OnceKey?
+    public var idempotencyKey: IdempotencyKey?
     /// When the request times out.
     public var deadline: Instant
     /// Whether the write may be forwarded to the leader.
@@ -21,12 +21,12 @@ public struct Write: Sendable {
     /// The principal, formatted as `Principal.text`; empty if the client is not authenticated.
     public var principal = ""
     /// Whether the node itself issued the write. Such writes are rare and exempt from the client limits.
-    public var isOwn = false
+    public var isInternal = false
 
     /// Creates a write request.
     public init(
         token: UInt64, requestID: RequestID, operation: Store.Operation, deadline: Instant,
-        mayForward: Bool = true, trace: TraceContext? = nil, once: OnceKey? = nil
+        mayForward: Bool = true, trace: TraceContext? = nil, idempotencyKey: IdempotencyKey? = nil
     ) {
         self.token = token
         self.requestID = requestID
@@ -34,7 +34,7 @@ public struct Write: Sendable {
         self.deadline = deadline
         self.mayForward = mayForward
         self.trace = trace
-        self.once = once
+        self.idempotencyKey = idempotencyKey
     }
 }
 
@@ -76,21 +76,21 @@ public enum ReplicaEvent: Sendable {
     /// Whether, as far as the caller knows, no other leader could accept writes that consume disk space.
     case othersShortOfSpace(Bool)
     /// The bytes of space-consuming writes that may be accepted until the next such event.
-    case memory(room: Int)
+    case memory(available: Int)
     /// The disk is low on space, and a checkpoint would shorten the log.
-    case checkpointWanted
+    case checkpointRequested
     /// Whether the disk has been unresponsive for a long time.
     case stalled(Bool)
     /// Propose this configuration. Ignored unless this node is the leader and the change is allowed.
     case changeMembers(Configuration)
     /// The node may vote: see ``Consensus/Event/becameEligible``.
-    case entitled
+    case becameEligible
     /// The leader's network link can't keep up with the write rate.
-    case overtaken
+    case linkSaturated
     /// A peer knows this entry to be committed: see ``Consensus/Event/committedElsewhere(_:)``.
     case committedElsewhere(LogPosition)
     /// A peer has shown that the node lost state: see ``Consensus/Event/stateLost(_:)``.
-    case forgetful(NodeID)
+    case stateLost(NodeID)
     /// A peer reports that this node was removed from the cluster, so all pending requests fail.
     case removed(by: NodeID)
     /// The node must not lead any more: see ``Consensus/Event/outOfService``.
@@ -106,21 +106,21 @@ public enum ReplicaEffect: Sendable {
     /// Read entries back from the log on disk and send them as an append.
     case readLog(Replicate)
     /// The write was applied. The outcome says whether the store accepted it.
-    case answered(token: UInt64, RequestID, Outcome)
+    case applied(token: UInt64, RequestID, Outcome)
     /// The write was not applied, or its outcome is unknown.
-    case refused(token: UInt64, RequestID, WriteRefusal)
+    case rejected(token: UInt64, RequestID, WriteRejection)
     /// A request whose first outcome was to wait has completed. Emitted on every node.
     case settled(RequestID, Outcome)
     /// The resource with this row changed, so its waiters should check again.
     case changed(RowKey)
     /// A command changed the state of a lease or of a lock request.
-    case stepped(CoordinationStep)
+    case stepped(CoordinationTransition)
     /// A snapshot replaced the state, so all waiters must check again.
     case replaced
     /// The read may be served from the keyspace now.
     case readable(token: UInt64)
     /// The read can't be served in time.
-    case readRefused(token: UInt64, ReadRefusal)
+    case readRejected(token: UInt64, ReadRejection)
     /// Write a checkpoint of this frozen keyspace.
     indirect case checkpoint(Keyspace, SnapshotReference)
     /// The state at the index passed to ``Replica/freeze(at:into:)``.
@@ -132,9 +132,9 @@ public enum ReplicaEffect: Sendable {
     /// A logged message is no longer in any inbox.
     case messageEnded(UInt64, wasTaken: Bool)
     /// A message for this node's inbox.
-    case deliver(Note)
+    case deliver(InboxMessage)
     /// A traced write was forwarded by that node, and rejected if there is a reason. Used for logging.
-    case traced(RequestID, TraceContext, from: NodeID, ForwardRefusal.Reason?)
+    case traced(RequestID, TraceContext, from: NodeID, ForwardRejection.Reason?)
     /// A leadership transfer has ended.
     case transferEnded(target: NodeID?, TransferOutcome)
     /// The role or the leader changed.
@@ -142,7 +142,7 @@ public enum ReplicaEffect: Sendable {
 }
 
 /// The reason why a write has no outcome.
-public enum WriteRefusal: Sendable, Equatable {
+public enum WriteRejection: Sendable, Equatable {
     /// No leader is known; not applied.
     case noLeader
     /// This node is not the leader, and the client disabled forwarding; not applied.
@@ -159,7 +159,7 @@ public enum WriteRefusal: Sendable, Equatable {
 }
 
 /// The reason why a linearizable read failed.
-public enum ReadRefusal: Sendable, Equatable {
+public enum ReadRejection: Sendable, Equatable {
     /// No leader is known.
     case noLeader
     /// The leader could not reach a quorum in time.

@@ -8,17 +8,17 @@ public import Primitives
 public struct TimerQueue: Sendable {
     private struct Running: Sendable {
         var deadline: Instant
-        var duration: Instant.Span
+        var duration: Instant.TimeAmount
         /// When to record the remaining time next.
-        var noteAt: Instant
+        var recordAt: Instant
     }
 
     /// Never iterated, so that hash order can't influence effects.
     private var running: [UInt64: Running] = [:]
     /// The timers' deadlines. An entry is stale unless it equals its timer's deadline.
-    private var due = Agenda<UInt64>()
+    private var due = TimerHeap<UInt64>()
     /// When to record the timers' remaining times, with stale entries as in `due`.
-    private var notes = Agenda<UInt64>()
+    private var recordings = TimerHeap<UInt64>()
 
     /// Creates an empty queue.
     public init() {}
@@ -27,7 +27,7 @@ public struct TimerQueue: Sendable {
     var count: Int { running.count }
 
     /// The number of heap entries, including stale ones.
-    var entryCount: Int { due.count + notes.count }
+    var entryCount: Int { due.count + recordings.count }
 
     /// When the first timer is due.
     mutating func nextDue() -> Instant {
@@ -36,17 +36,19 @@ public struct TimerQueue: Sendable {
     }
 
     /// Returns when a remaining time is next due to be recorded.
-    mutating func nextNote() -> Instant {
-        while let first = notes.first, running[first.id]?.noteAt != first.at { notes.removeFirst() }
-        return notes.first?.at ?? .never
+    mutating func nextRecording() -> Instant {
+        while let first = recordings.first, running[first.id]?.recordAt != first.at {
+            recordings.removeFirst()
+        }
+        return recordings.first?.at ?? .never
     }
 
     /// Starts a timer that expires at `deadline`. `duration` is its full length.
-    mutating func arm(_ number: UInt64, at deadline: Instant, duration: Instant.Span, now: Instant) {
-        let noteAt = now + Self.step(of: duration)
-        running[number] = Running(deadline: deadline, duration: duration, noteAt: noteAt)
+    mutating func arm(_ number: UInt64, at deadline: Instant, duration: Instant.TimeAmount, now: Instant) {
+        let recordAt = now + Self.recordingInterval(of: duration)
+        running[number] = Running(deadline: deadline, duration: duration, recordAt: recordAt)
         due.insert(number, at: deadline)
-        if noteAt < deadline { notes.insert(number, at: noteAt) }
+        if recordAt < deadline { recordings.insert(number, at: recordAt) }
     }
 
     /// Cancels a timer.
@@ -87,35 +89,36 @@ public struct TimerQueue: Sendable {
     }
 
     /// Returns up to `limit` timers whose remaining time should be recorded now.
-    mutating func takeNotes(at now: Instant, limit: Int) -> [(number: UInt64, left: Instant.Span)] {
-        var left: [(UInt64, Instant.Span)] = []
-        while left.count < limit, nextNote() <= now, let first = notes.first {
-            notes.removeFirst()
+    mutating func takeRecordings(at now: Instant, limit: Int) -> [(number: UInt64, left: Instant.TimeAmount)]
+    {
+        var left: [(UInt64, Instant.TimeAmount)] = []
+        while left.count < limit, nextRecording() <= now, let first = recordings.first {
+            recordings.removeFirst()
             guard var timer = running[first.id] else { continue }
-            timer.noteAt = now + Self.step(of: timer.duration)
+            timer.recordAt = now + Self.recordingInterval(of: timer.duration)
             running[first.id] = timer
-            if timer.noteAt < timer.deadline { notes.insert(first.id, at: timer.noteAt) }
+            if timer.recordAt < timer.deadline { recordings.insert(first.id, at: timer.recordAt) }
             if timer.deadline > now { left.append((first.id, timer.deadline - now)) }
         }
         return left
     }
 
     private mutating func rebuild() {
-        let (dues, noted) = (due.entries, notes.entries)
-        due = Agenda<UInt64>()
-        notes = Agenda<UInt64>()
+        let (dues, recordingEntries) = (due.entries, recordings.entries)
+        due = TimerHeap<UInt64>()
+        recordings = TimerHeap<UInt64>()
         for entry in dues where running[entry.id]?.deadline == entry.at {
             due.insert(entry.id, at: entry.at)
         }
-        for entry in noted where running[entry.id]?.noteAt == entry.at {
-            notes.insert(entry.id, at: entry.at)
+        for entry in recordingEntries where running[entry.id]?.recordAt == entry.at {
+            recordings.insert(entry.id, at: entry.at)
         }
     }
 
     /// Returns the interval for recording a timer's remaining time, which bounds how much a restarted leader
     /// may extend it. A timer that is renewed on time is recorded once or twice between renewals.
-    private static func step(of duration: Instant.Span) -> Instant.Span {
-        let fifth = Instant.Span.milliseconds(Int(duration.milliseconds / 5))
+    private static func recordingInterval(of duration: Instant.TimeAmount) -> Instant.TimeAmount {
+        let fifth = Instant.TimeAmount.milliseconds(Int(duration.milliseconds / 5))
         return min(max(fifth, .seconds(1)), .seconds(60))
     }
 }

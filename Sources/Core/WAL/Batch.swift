@@ -26,7 +26,7 @@ struct Batch {
 
     /// Continues a segment that is on disk up to `offset`, a multiple of 512.
     init(
-        sequence: UInt64, capacity: Int, base: LogPosition, identity: FolderIdentity, offset: Int,
+        sequence: UInt64, capacity: Int, base: LogPosition, identity: DirectoryIdentity, offset: Int,
         chain: UInt32
     ) {
         precondition(offset % SegmentHeader.byteCount == 0)
@@ -41,7 +41,7 @@ struct Batch {
     }
 
     /// Begins a new segment.
-    init(_ header: SegmentHeader, capacity: Int, identity: FolderIdentity) {
+    init(_ header: SegmentHeader, capacity: Int, identity: DirectoryIdentity) {
         var header = header
         header.capacity = capacity
         let encoded = header.encode()
@@ -55,7 +55,7 @@ struct Batch {
     /// Where the next record will start in the file.
     var end: Int { offset + bytes.count }
     /// The number of bytes left in the segment.
-    var room: Int { capacity - end }
+    var remainingCapacity: Int { capacity - end }
 
     mutating func append(entry: Entry) {
         append(
@@ -97,11 +97,11 @@ struct Batch {
 
     /// Marks the last record as the end of its batch and pads the sector. Idempotent.
     mutating func close() {
-        guard let place = last else { return }
+        guard let start = last else { return }
         last = nil
-        bytes[place + 22] |= 1
-        chain = CRC32C.checksum(bytes[place + 4..<place + RecordHeader.byteCount], continuing: seed)
-        for byte in 0..<4 { bytes[place + byte] = UInt8(truncatingIfNeeded: chain >> UInt32(8 * byte)) }
+        bytes[start + 22] |= 1
+        chain = CRC32C.checksum(bytes[start + 4..<start + RecordHeader.byteCount], continuing: seed)
+        for byte in 0..<4 { bytes[start + byte] = UInt8(truncatingIfNeeded: chain >> UInt32(8 * byte)) }
         let padding = aligned(bytes.count, to: SegmentHeader.byteCount) - bytes.count
         bytes.append(contentsOf: repeatElement(0, count: padding))
     }

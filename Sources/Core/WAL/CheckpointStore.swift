@@ -23,16 +23,16 @@ public struct CheckpointStore<D: Disk> {
     /// The path of the directory.
     public let directory: String
     /// The number of checkpoints retained.
-    public let kept: Int
+    public let retainedCount: Int
 
     let disk: D
 
     /// Creates a store for `directory`, which must exist.
-    public init(disk: D, directory: String, keeping kept: Int = 2) {
-        precondition(kept >= 1)
+    public init(disk: D, directory: String, keeping retainedCount: Int = 2) {
+        precondition(retainedCount >= 1)
         self.disk = disk
         self.directory = directory
-        self.kept = kept
+        self.retainedCount = retainedCount
     }
 
     /// Removes temporary files left by a crash and syncs the directory. A killed process may have renamed a
@@ -89,7 +89,7 @@ public struct CheckpointStore<D: Disk> {
     /// Removes all but the newest checkpoints. Compact the log only up to the oldest retained one, in case a
     /// newer one is corrupt.
     public func prune() throws(DiskError) {
-        let surplus = try list().dropFirst(kept)
+        let surplus = try list().dropFirst(retainedCount)
         for checkpoint in surplus { try disk.remove(path(checkpoint.position)) }
         if !surplus.isEmpty { try disk.syncDirectory(directory) }
     }
@@ -172,7 +172,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
             guard chunk == nil else {
                 guard unsynced >= Self.syncBytes else { return }
                 unsynced = 0
-                return try disk.push(file)
+                return try disk.startWriteback(file)
             }
             try disk.sync(file)
             try disk.rename(file.path, to: target)
@@ -218,8 +218,8 @@ public struct CheckpointReader<D: Disk>: ~Copyable {
     public func read(at offset: Int, count: Int) throws(DiskError) -> [UInt8] {
         guard offset >= 0, offset < checkpoint.bytes, count > 0 else { return [] }
         var buffer = [UInt8](repeating: 0, count: min(count, checkpoint.bytes - offset))
-        let got = try disk.read(file, at: offset, into: &buffer)
-        if got < buffer.count { buffer.removeLast(buffer.count - got) }
+        let bytesRead = try disk.read(file, at: offset, into: &buffer)
+        if bytesRead < buffer.count { buffer.removeLast(buffer.count - bytesRead) }
         return buffer
     }
 }

@@ -38,9 +38,9 @@ public protocol Disk {
     func sync(_ file: DiskFile) throws(DiskError)
     /// Starts writing back the file's dirty pages and waits for the previous writeback, so that ``sync(_:)``
     /// has little left and other syncs don't queue behind it.
-    func push(_ file: DiskFile) throws(DiskError)
+    func startWriteback(_ file: DiskFile) throws(DiskError)
     /// Syncs the file and drops its cached pages, so that later reads return what is really on disk.
-    func settle(_ file: DiskFile) throws(DiskError)
+    func syncAndDropCache(_ file: DiskFile) throws(DiskError)
     /// Makes creations, renames and removals in a directory durable.
     func syncDirectory(_ path: String) throws(DiskError)
     /// Renames a file within its directory, atomically replacing any file with the new name.
@@ -58,7 +58,7 @@ public protocol Disk {
 
 extension Disk {
     /// The default implementation syncs the file.
-    public func push(_ file: DiskFile) throws(DiskError) { try sync(file) }
+    public func startWriteback(_ file: DiskFile) throws(DiskError) { try sync(file) }
 }
 
 /// A call to a ``Disk`` that failed.

@@ -54,26 +54,26 @@ struct RecordHeader: Equatable {
     /// Decodes a header, or returns nil unless its checksum is valid.
     ///
     /// Most offsets tried don't contain one, so the cheapest checks come first.
-    init?(_ bytes: [UInt8], at place: Int, seed: UInt32) {
-        precondition(place >= 0 && place + Self.byteCount <= bytes.count)
-        guard let kind = Kind(rawValue: bytes[place + 20]), bytes[place + 23] == 0,
-            bytes[place + 22] & ~Self.endsBatchFlag == 0
+    init?(_ bytes: [UInt8], at offset: Int, seed: UInt32) {
+        precondition(offset >= 0 && offset + Self.byteCount <= bytes.count)
+        guard let kind = Kind(rawValue: bytes[offset + 20]), bytes[offset + 23] == 0,
+            bytes[offset + 22] & ~Self.endsBatchFlag == 0
         else { return nil }
-        let stored: UInt32 = load(bytes, at: place)
-        guard CRC32C.checksum(bytes[place + 4..<place + Self.byteCount], continuing: seed) == stored else {
+        let stored: UInt32 = load(bytes, at: offset)
+        guard CRC32C.checksum(bytes[offset + 4..<offset + Self.byteCount], continuing: seed) == stored else {
             return nil
         }
         checksum = stored
-        bodyChecksum = load(bytes, at: place + 4)
-        previous = load(bytes, at: place + 8)
-        length = load(bytes, at: place + 12)
-        durableBelow = load(bytes, at: place + 16)
+        bodyChecksum = load(bytes, at: offset + 4)
+        previous = load(bytes, at: offset + 8)
+        length = load(bytes, at: offset + 12)
+        durableBelow = load(bytes, at: offset + 16)
         self.kind = kind
-        entryKind = bytes[place + 21]
-        endsBatch = bytes[place + 22] != 0
-        group = load(bytes, at: place + 24)
-        index = load(bytes, at: place + 32)
-        term = load(bytes, at: place + 40)
+        entryKind = bytes[offset + 21]
+        endsBatch = bytes[offset + 22] != 0
+        group = load(bytes, at: offset + 24)
+        index = load(bytes, at: offset + 32)
+        term = load(bytes, at: offset + 40)
     }
 
     init(
@@ -98,10 +98,11 @@ struct RecordHeader: Equatable {
 func aligned(_ count: Int, to unit: Int) -> Int { (count + unit - 1) & ~(unit - 1) }
 
 /// Returns the little-endian number at `offset`.
-func load<Number: FixedWidthInteger>(_ bytes: [UInt8], at place: Int, as: Number.Type = Number.self) -> Number
+func load<Number: FixedWidthInteger>(_ bytes: [UInt8], at offset: Int, as: Number.Type = Number.self)
+    -> Number
 {
-    precondition(place >= 0 && place + Number.bitWidth / 8 <= bytes.count)
+    precondition(offset >= 0 && offset + Number.bitWidth / 8 <= bytes.count)
     return unsafe bytes.withUnsafeBytes {
-        Number(littleEndian: unsafe $0.loadUnaligned(fromByteOffset: place, as: Number.self))
+        Number(littleEndian: unsafe $0.loadUnaligned(fromByteOffset: offset, as: Number.self))
     }
 }

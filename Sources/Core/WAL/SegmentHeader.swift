@@ -9,7 +9,7 @@ struct SegmentHeader: Equatable {
     static let byteCount = 512
     static let version: UInt32 = 1
     private static let magic = Array("PARLEYWL".utf8)
-    private static let startsAnewFlag: UInt32 = 1
+    private static let resetFlag: UInt32 = 1
 
     var sequence: UInt64
     var cluster: ClusterID
@@ -18,7 +18,7 @@ struct SegmentHeader: Equatable {
     /// The end of the log when the segment was begun.
     var base: LogPosition
     /// Whether the log restarts after `base`, which makes all older segments obsolete.
-    var startsAnew: Bool
+    var isReset: Bool
     /// The checksum of the previous segment's last record.
     var previous: UInt32
     /// The offset at which the previous segment's records end.
@@ -35,7 +35,7 @@ struct SegmentHeader: Equatable {
         for number in [sequence, cluster.rawValue, node.rawValue, group.rawValue] { writer.fixed(number) }
         writer.fixed(base.index.rawValue)
         writer.fixed(base.term.rawValue)
-        writer.fixed(startsAnew ? Self.startsAnewFlag : 0)
+        writer.fixed(isReset ? Self.resetFlag : 0)
         writer.fixed(previous)
         writer.fixed(UInt64(previousEnd))
         writer.fixed(UInt64(capacity))
@@ -47,7 +47,7 @@ struct SegmentHeader: Equatable {
 
     /// Decodes the first sector of `file`, and checks it against `sequence` and `identity`.
     static func decode(
-        _ bytes: [UInt8], sequence: UInt64, identity: FolderIdentity, file: String
+        _ bytes: [UInt8], sequence: UInt64, identity: DirectoryIdentity, file: String
     ) throws(WALError) -> (header: SegmentHeader, checksum: UInt32) {
         func corrupt(_ reason: String) -> WALError { .corrupt(file: file, offset: 0, reason: reason) }
         guard bytes.count >= byteCount, bytes[..<8] == magic[...] else { throw corrupt("no segment header") }
@@ -65,7 +65,7 @@ struct SegmentHeader: Equatable {
             sequence: load(bytes, at: 16), cluster: ClusterID(load(bytes, at: 24)),
             node: NodeID(load(bytes, at: 32)), group: GroupID(load(bytes, at: 40)),
             base: LogPosition(index: LogIndex(load(bytes, at: 48)), term: Term(load(bytes, at: 56))),
-            startsAnew: flags & startsAnewFlag != 0, previous: load(bytes, at: 68), previousEnd: previousEnd)
+            isReset: flags & resetFlag != 0, previous: load(bytes, at: 68), previousEnd: previousEnd)
         header.capacity = Int(clamping: load(bytes, at: 80, as: UInt64.self))
         guard header.base.index.rawValue < 1 << 62 else { throw corrupt("invalid base \(header.base)") }
         guard header.sequence == sequence else { throw corrupt("it is segment \(header.sequence)") }

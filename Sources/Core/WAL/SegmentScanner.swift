@@ -34,7 +34,7 @@ struct FileWindow {
 
     /// Returns the position in `bytes` of the `wanted` bytes at file offset `offset`, reading them if needed.
     /// Nil if they are out of range.
-    mutating func place(
+    mutating func position(
         of offset: Int, count wanted: Int, on disk: some Disk
     ) throws(DiskError) -> Int? {
         guard wanted <= size - offset else { return nil }
@@ -71,7 +71,7 @@ struct SegmentScanner {
     private let seed: UInt32
     private let group: UInt64
 
-    init(_ window: FileWindow, sequence: UInt64, identity: FolderIdentity, offset: Int, chain: UInt32) {
+    init(_ window: FileWindow, sequence: UInt64, identity: DirectoryIdentity, offset: Int, chain: UInt32) {
         self.window = window
         self.sequence = sequence
         self.offset = offset
@@ -106,54 +106,54 @@ struct SegmentScanner {
     }
 
     private mutating func candidate(at offset: Int, on disk: some Disk) throws(DiskError) -> FoundRecord? {
-        guard let place = try window.place(of: offset, count: RecordHeader.byteCount, on: disk),
-            let header = RecordHeader(window.bytes, at: place, seed: seed)
+        guard let position = try window.position(of: offset, count: RecordHeader.byteCount, on: disk),
+            let header = RecordHeader(window.bytes, at: position, seed: seed)
         else { return nil }
         var continuesChain = header.previous == chain
         if isPlanted(.resurrectsOldRecords) { continuesChain = true }
         guard continuesChain, header.group == group, Int(header.durableBelow) <= offset,
             header.recordBytes <= window.size - offset,
-            let whole = try window.place(of: offset, count: header.recordBytes, on: disk)
+            let whole = try window.position(of: offset, count: header.recordBytes, on: disk)
         else { return nil }
         let payload = whole + RecordHeader.byteCount
         let body = window.bytes[payload..<whole + header.recordBytes]
-        var isWhole = CRC32C.checksum(body, continuing: seed) == header.bodyChecksum
-        if isPlanted(.acceptsTornRecord) { isWhole = true }
-        guard isWhole else { return nil }
+        var isIntact = CRC32C.checksum(body, continuing: seed) == header.bodyChecksum
+        if isPlanted(.acceptsTornRecord) { isIntact = true }
+        guard isIntact else { return nil }
         return FoundRecord(header: header, offset: offset, payload: payload, chain: chain)
     }
 
     /// Whether a torn record follows the last valid one: its header is valid for this segment, but the record
     /// is not.
     mutating func isTorn(on disk: some Disk) throws(DiskError) -> Bool {
-        let place = try window.place(of: offset, count: RecordHeader.byteCount, on: disk)
-        return place.map { RecordHeader(window.bytes, at: $0, seed: seed) != nil } ?? false
+        let position = try window.position(of: offset, count: RecordHeader.byteCount, on: disk)
+        return position.map { RecordHeader(window.bytes, at: $0, seed: seed) != nil } ?? false
     }
 
     /// Searches past the last valid record for a header that proves that more data had been durable, and
     /// returns its offset. A header from the same unsynced batch proves nothing and is ignored.
     mutating func proofOfLoss(on disk: some Disk) throws(DiskError) -> Int? {
         let end = offset
-        var place = aligned(end + 1, to: 8)
-        while place + RecordHeader.byteCount <= window.size {
-            let span = min(window.bytes.count & ~7, window.size - place)
+        var position = aligned(end + 1, to: 8)
+        while position + RecordHeader.byteCount <= window.size {
+            let span = min(window.bytes.count & ~7, window.size - position)
             guard span >= RecordHeader.byteCount,
-                let first = try window.place(of: place, count: span, on: disk)
+                let first = try window.position(of: position, count: span, on: disk)
             else {
                 return nil
             }
             var step = 0
             while step + RecordHeader.byteCount <= span {
                 let durable: UInt32 = load(window.bytes, at: first + step + 16)
-                if Int(durable) > end, Int(durable) <= place + step,
+                if Int(durable) > end, Int(durable) <= position + step,
                     let header = RecordHeader(window.bytes, at: first + step, seed: seed),
                     header.group == group
                 {
-                    return place + step
+                    return position + step
                 }
                 step += 8
             }
-            place += step
+            position += step
         }
         return nil
     }

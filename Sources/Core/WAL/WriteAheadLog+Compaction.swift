@@ -8,17 +8,19 @@ extension WriteAheadLog {
     ///
     /// Call it when a checkpoint of everything below `index` is durable. Only whole segments are removed, so
     /// the log usually still begins before `index`.
-    public mutating func cut(below index: LogIndex) throws(WALError) {
+    public mutating func compact(below index: LogIndex) throws(WALError) {
         try sync()
-        let kept = segments.indices.last { $0 > 0 && segments[$0].base.index < index && holdsBase(of: $0) }
-        guard let kept else { return }
-        view.forget(before: segments[kept].sequence, base: segments[kept].base)
+        let firstRetained = segments.indices.last {
+            $0 > 0 && segments[$0].base.index < index && containsBase(of: $0)
+        }
+        guard let firstRetained else { return }
+        metadata.removeSegments(before: segments[firstRetained].sequence, base: segments[firstRetained].base)
         do {
-            for _ in 0..<kept {
+            for _ in 0..<firstRetained {
                 // Make each removal durable in turn, so that a crash can't leave a gap.
-                try folder.recycle(segments.removeFirst())
+                try segmentDirectory.recycle(segments.removeFirst())
                 if isPlanted(.recyclesUnsynced) { continue }
-                try folder.disk.syncDirectory(folder.directory)
+                try segmentDirectory.disk.syncDirectory(segmentDirectory.directory)
             }
         } catch {
             throw failed(error)
@@ -27,10 +29,10 @@ extension WriteAheadLog {
     }
 
     /// Whether the log still has the entry after which the segment was begun, so that it could begin there.
-    private func holdsBase(of place: Int) -> Bool {
-        let base = segments[place].base.index
-        guard base > view.terms.base.index, let mark = view.mark(before: base) else { return true }
-        return base <= view.terms.lastIndex && view.marks[mark].sequence < segments[place].sequence
+    private func containsBase(of position: Int) -> Bool {
+        let base = segments[position].base.index
+        guard base > metadata.terms.base.index, let mark = metadata.mark(before: base) else { return true }
+        return base <= metadata.terms.lastIndex && metadata.marks[mark].sequence < segments[position].sequence
     }
 
     /// Atomically restarts the log after an installed snapshot: a crash leaves either the old log or the new
@@ -45,7 +47,7 @@ extension WriteAheadLog {
         let header = SegmentHeader(
             sequence: segments[segments.count - 1].sequence + 1, cluster: identity.cluster,
             node: identity.node,
-            group: identity.group, base: snapshot, startsAnew: true, previous: 0, previousEnd: 0)
+            group: identity.group, base: snapshot, isReset: true, previous: 0, previousEnd: 0)
         var batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
         batch.append(hardState: state)
         if isPlanted(.leavesHardStateBehind) {
@@ -53,16 +55,16 @@ extension WriteAheadLog {
         }
         batch.close()
         do {
-            let segment = try folder.put(batch)
+            let segment = try segmentDirectory.createSegment(batch)
             let old = segments
             segments = [segment]
             batch.becameDurable()
             tail = batch
             unwritten = []
-            view = LogView(after: snapshot)
-            view.hardState = state
-            for segment in old { try folder.recycle(segment) }
-            try folder.disk.syncDirectory(folder.directory)
+            metadata = LogMetadata(after: snapshot)
+            metadata.hardState = state
+            for segment in old { try segmentDirectory.recycle(segment) }
+            try segmentDirectory.disk.syncDirectory(segmentDirectory.directory)
         } catch {
             throw failed(error)
         }

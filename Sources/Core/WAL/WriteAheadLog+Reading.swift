@@ -11,18 +11,19 @@ extension WriteAheadLog {
     /// Throws ``WALError/compacted(first:)`` if the log begins after `from`.
     public func entries(from: LogIndex, to: LogIndex, maxBytes: Int = .max) throws(WALError) -> [Entry] {
         try checkUsable()
-        guard from >= view.terms.firstIndex else { throw .compacted(first: view.terms.firstIndex) }
-        let end = min(to, view.terms.lastIndex.next)
-        guard from < end, var place = view.mark(before: from) else { return [] }
+        guard from >= metadata.terms.firstIndex else { throw .compacted(first: metadata.terms.firstIndex) }
+        let end = min(to, metadata.terms.lastIndex.next)
+        guard from < end, var markIndex = metadata.mark(before: from) else { return [] }
         var result: [Entry] = []
         var budget = maxBytes
-        var scanner = scanner(at: view.marks[place])
+        var scanner = scanner(at: metadata.marks[markIndex])
         var next = from
         while next < end {
-            let mark = view.marks[place]
+            let mark = metadata.marks[markIndex]
             if mark.sequence != scanner.sequence { scanner = self.scanner(at: mark) }
             scanner.seek(to: mark.offset, chain: mark.chain)
-            let limit = place + 1 < view.marks.count ? min(end, view.marks[place + 1].index) : end
+            let limit =
+                markIndex + 1 < metadata.marks.count ? min(end, metadata.marks[markIndex + 1].index) : end
             while next < limit {
                 let entry = try nextEntry(&scanner)
                 guard entry.index >= next else { continue }
@@ -34,7 +35,7 @@ extension WriteAheadLog {
                 result.append(entry)
                 next = next.next
             }
-            place += 1
+            markIndex += 1
         }
         return result
     }
@@ -48,7 +49,7 @@ extension WriteAheadLog {
             }
             let found: FoundRecord?
             do {
-                found = try scanner.next(on: folder.disk)
+                found = try scanner.next(on: segmentDirectory.disk)
             } catch {
                 throw .disk(error)
             }
@@ -66,7 +67,7 @@ extension WriteAheadLog {
         return unwritten.first { $0.sequence == sequence }
     }
 
-    private func scanner(at mark: LogView.Mark) -> SegmentScanner {
+    private func scanner(at mark: LogMetadata.Mark) -> SegmentScanner {
         let window: FileWindow
         if let batch = pendingBatch(mark.sequence), mark.offset >= batch.offset {
             window = FileWindow(pending: batch)
@@ -83,7 +84,8 @@ extension WriteAheadLog {
 
     private func damaged(_ scanner: SegmentScanner, _ reason: String) -> WALError {
         .corrupt(
-            file: folder.path(SegmentFolder<D>.segmentName(scanner.sequence)), offset: scanner.offset,
+            file: segmentDirectory.path(SegmentDirectory<D>.segmentName(scanner.sequence)),
+            offset: scanner.offset,
             reason: reason)
     }
 }

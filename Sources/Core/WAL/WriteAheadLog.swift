@@ -11,111 +11,112 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     /// of the current segment is then reserved for Raft. ``prepareSpare()`` detects when space is free again.
     public private(set) var isShortOfSpace = false
 
-    let identity: FolderIdentity
+    let identity: DirectoryIdentity
     let limits: Limits
-    var folder: SegmentFolder<D>
+    var segmentDirectory: SegmentDirectory<D>
     /// The segments on disk, oldest first; never empty.
     var segments: [Segment]
     /// The pending batches of segments that are now full, oldest first.
     var unwritten: [Batch] = []
     /// The batch that receives the next record.
     var tail: Batch
-    var view: LogView
+    var metadata: LogMetadata
     private var isUsable = true
 
     /// Creates the first segment of a new log in a directory that has none. It is durable on return.
     public static func create(
-        disk: D, directory: String, identity: FolderIdentity, limits: Limits = Limits()
+        disk: D, directory: String, identity: DirectoryIdentity, limits: Limits = Limits()
     ) throws(WALError) {
-        var folder = SegmentFolder(disk: disk, directory: directory, limits: limits)
-        let names = try attempting { () throws(DiskError) in try disk.list(directory) }
-        guard !names.contains(where: { SegmentFolder<D>.number(in: $0, suffix: ".log") != nil }) else {
+        var segmentDirectory = SegmentDirectory(disk: disk, directory: directory, limits: limits)
+        let names = try withWALError { () throws(DiskError) in try disk.list(directory) }
+        guard !names.contains(where: { SegmentDirectory<D>.number(in: $0, suffix: ".log") != nil }) else {
             throw .alreadyExists(directory: directory)
         }
         let header = SegmentHeader(
             sequence: 1, cluster: identity.cluster, node: identity.node, group: identity.group, base: .origin,
-            startsAnew: true, previous: 0, previousEnd: 0)
+            isReset: true, previous: 0, previousEnd: 0)
         let batch = Batch(header, capacity: limits.segmentBytes, identity: identity)
-        try attempting { () throws(DiskError) in
-            try folder.tidy(names)
-            while try !folder.prepareSlice() {}
-            disk.close(try folder.put(batch).file)
+        try withWALError { () throws(DiskError) in
+            try segmentDirectory.cleanUp(names)
+            while try !segmentDirectory.prepareSlice() {}
+            disk.close(try segmentDirectory.createSegment(batch).file)
         }
     }
 
     /// Reads the log without changing it.
     public static func recover(
-        disk: D, directory: String, identity: FolderIdentity, limits: Limits = Limits()
+        disk: D, directory: String, identity: DirectoryIdentity, limits: Limits = Limits()
     ) throws(WALError) -> Recovered {
-        let opening = try LogOpening(disk: disk, directory: directory, identity: identity, limits: limits)
-        opening.close()
-        return opening.recovered
+        let recovery = try LogRecovery(disk: disk, directory: directory, identity: identity, limits: limits)
+        recovery.close()
+        return recovery.recovered
     }
 
     /// Recovers the log and makes it ready for appending. Throws ``WALError/absent(directory:)`` if there is
     /// none, ``WALError/corrupt(file:offset:reason:)`` if something that was durable is missing.
     public init(
-        disk: D, directory: String, identity: FolderIdentity, limits: Limits = Limits()
+        disk: D, directory: String, identity: DirectoryIdentity, limits: Limits = Limits()
     ) throws(WALError) {
-        let opening = try LogOpening(disk: disk, directory: directory, identity: identity, limits: limits)
-        var folder = SegmentFolder(disk: disk, directory: directory, limits: limits)
-        var tail = Self.continuation(of: opening, identity: identity, limits: limits)
+        let recovery = try LogRecovery(disk: disk, directory: directory, identity: identity, limits: limits)
+        var segmentDirectory = SegmentDirectory(disk: disk, directory: directory, limits: limits)
+        var tail = Self.continuation(of: recovery, identity: identity, limits: limits)
         do throws(DiskError) {
-            try folder.tidy(opening.names)
+            try segmentDirectory.cleanUp(recovery.names)
             if !tail.isNew {
                 tail.close()
-                let file = opening.segments[opening.segments.count - 1].file
+                let file = recovery.segments[recovery.segments.count - 1].file
                 try disk.write(tail.bytes, to: file, at: tail.offset)
                 try disk.sync(file)
                 tail.becameDurable()
             }
-            for segment in opening.void { try folder.recycle(segment) }
-            if !opening.void.isEmpty { try disk.syncDirectory(directory) }
+            for segment in recovery.obsolete { try segmentDirectory.recycle(segment) }
+            if !recovery.obsolete.isEmpty { try disk.syncDirectory(directory) }
         } catch {
-            for segment in opening.segments { disk.close(segment.file) }
+            for segment in recovery.segments { disk.close(segment.file) }
             throw error.isNoSpace ? .noSpace(error) : .disk(error)
         }
         self.identity = identity
         self.limits = limits
-        self.folder = folder
+        self.segmentDirectory = segmentDirectory
         self.tail = tail
-        segments = opening.segments
-        view = opening.view
-        recovered = opening.recovered
+        segments = recovery.segments
+        metadata = recovery.metadata
+        recovered = recovery.recovered
     }
 
     /// Returns the batch for the next record: in the newest segment after a restart record, or in a new
     /// segment if that doesn't fit.
     private static func continuation(
-        of opening: LogOpening<D>, identity: FolderIdentity, limits: Limits
+        of recovery: LogRecovery<D>, identity: DirectoryIdentity, limits: Limits
     ) -> Batch {
-        let newest = opening.segments[opening.segments.count - 1]
-        let start = aligned(opening.end, to: SegmentHeader.byteCount)
+        let newest = recovery.segments[recovery.segments.count - 1]
+        let start = aligned(recovery.end, to: SegmentHeader.byteCount)
         // Don't append to a truncated segment, or it would be detected as truncated at every start.
-        guard start + RecordHeader.byteCount <= newest.size, !opening.isCutShort else {
+        guard start + RecordHeader.byteCount <= newest.size, !recovery.isTruncated else {
             return successor(
-                of: newest.sequence, end: opening.end, chain: opening.chain, view: opening.view, needing: 0,
+                of: newest.sequence, end: recovery.end, chain: recovery.chain, metadata: recovery.metadata,
+                needing: 0,
                 identity: identity, limits: limits)
         }
         var batch = Batch(
             sequence: newest.sequence, capacity: newest.size, base: newest.base, identity: identity,
-            offset: start, chain: opening.chain)
+            offset: start, chain: recovery.chain)
         batch.appendRestart()
         return batch
     }
 
     deinit {
-        for segment in segments { folder.disk.close(segment.file) }
-        if let work = folder.preparing { folder.disk.close(work.file) }
+        for segment in segments { segmentDirectory.disk.close(segment.file) }
+        if let work = segmentDirectory.preparing { segmentDirectory.disk.close(work.file) }
     }
 
     /// Closes the log's files. Pending data is discarded.
     public consuming func close() {}
 
     /// The terms of the log's entries, pending ones included.
-    public var terms: LogTerms { view.terms }
+    public var terms: LogTerms { metadata.terms }
     /// The hard state last appended.
-    public var hardState: HardState { view.hardState ?? HardState() }
+    public var hardState: HardState { metadata.hardState ?? HardState() }
     /// The size of the log's segments on disk, in bytes.
     public var bytesOnDisk: Int { segments.reduce(0) { $0 + $1.size } }
     /// The number of bytes appended since the last sync.
@@ -129,23 +130,24 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         try checkUsable()
         for entry in entries {
             precondition(
-                entry.index <= view.terms.lastIndex.next && entry.index > self.hardState.commit,
-                "entry \(entry.index) in a log that ends at \(view.terms.last), "
+                entry.index <= metadata.terms.lastIndex.next && entry.index > self.hardState.commit,
+                "entry \(entry.index) in a log that ends at \(metadata.terms.last), "
                     + "committed \(self.hardState.commit)"
             )
             let size = RecordHeader.recordBytes(payload: entry.payload.count)
-            if size > tail.room { rollOver(needing: size) }
-            let mark = LogView.Mark(
+            if size > tail.remainingCapacity { rollOver(needing: size) }
+            let mark = LogMetadata.Mark(
                 index: entry.index, sequence: tail.sequence, offset: tail.end, chain: tail.chain)
             tail.append(entry: entry)
-            view.add(index: entry.index, term: entry.term, at: mark, bytes: size, spacing: limits.markSpacing)
+            metadata.add(
+                index: entry.index, term: entry.term, at: mark, bytes: size, spacing: limits.markSpacing)
         }
         guard var state = hardState else { return }
-        state.commit = min(state.commit, view.terms.lastIndex)
-        guard state != view.hardState else { return }
-        if RecordHeader.recordBytes(payload: 8) > tail.room { rollOver(needing: 0) }
+        state.commit = min(state.commit, metadata.terms.lastIndex)
+        guard state != metadata.hardState else { return }
+        if RecordHeader.recordBytes(payload: 8) > tail.remainingCapacity { rollOver(needing: 0) }
         tail.append(hardState: state)
-        view.hardState = state
+        metadata.hardState = state
     }
 
     /// Makes all appended data durable, with one write and one sync, or two at a segment boundary.
@@ -162,15 +164,15 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
             }
             guard !tail.bytes.isEmpty else { return }
             if tail.isNew {
-                segments.append(try folder.put(tail))
+                segments.append(try segmentDirectory.createSegment(tail))
             } else {
                 let file = segments[segments.count - 1].file
-                try folder.disk.write(tail.bytes, to: file, at: tail.offset)
+                try segmentDirectory.disk.write(tail.bytes, to: file, at: tail.offset)
                 if isPlanted(.doesNotSync) { return tail.becameDurable() }
                 if isPlanted(.doesNotSyncHardState), tail.bytes.count <= SegmentHeader.byteCount {
                     return tail.becameDurable()
                 }
-                try folder.disk.sync(file)
+                try segmentDirectory.disk.sync(file)
             }
             tail.becameDurable()
         } catch {
@@ -182,10 +184,10 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 
     private mutating func write(_ batch: Batch) throws(DiskError) {
-        if batch.isNew { return segments.append(try folder.put(batch)) }
+        if batch.isNew { return segments.append(try segmentDirectory.createSegment(batch)) }
         let file = segments[segments.count - 1].file
-        try folder.disk.write(batch.bytes, to: file, at: batch.offset)
-        try folder.disk.sync(file)
+        try segmentDirectory.disk.write(batch.bytes, to: file, at: batch.offset)
+        try segmentDirectory.disk.sync(file)
     }
 
     /// Prepares one slice of a spare segment, so that appends never wait long. Call it when idle. Returns
@@ -195,12 +197,12 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     public mutating func prepareSpare() throws(WALError) -> Bool {
         try checkUsable()
         do {
-            let isReady = try folder.prepareSlice()
+            let isReady = try segmentDirectory.prepareSlice()
             if isPlanted(.staysShortOfSpace) { return !isReady }
             if isReady { isShortOfSpace = false }
             return !isReady
         } catch {
-            if error.isNoSpace { try? folder.abandonPreparing() }
+            if error.isNoSpace { try? segmentDirectory.abandonPreparing() }
             let failure = failed(error)
             guard case .noSpace = failure else { throw failure }
             return false
@@ -214,25 +216,26 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         var end = tail.end
         if isPlanted(.wrongEndOfSegment) { end = tail.offset }
         let next = Self.successor(
-            of: tail.sequence, end: end, chain: tail.chain, view: view, needing: size, identity: identity,
+            of: tail.sequence, end: end, chain: tail.chain, metadata: metadata, needing: size,
+            identity: identity,
             limits: limits)
         if !tail.bytes.isEmpty { unwritten.append(tail) }
         tail = next
     }
 
     private static func successor(
-        of sequence: UInt64, end: Int, chain: UInt32, view: LogView, needing size: Int,
-        identity: FolderIdentity,
+        of sequence: UInt64, end: Int, chain: UInt32, metadata: LogMetadata, needing size: Int,
+        identity: DirectoryIdentity,
         limits: Limits
     ) -> Batch {
         let header = SegmentHeader(
             sequence: sequence + 1, cluster: identity.cluster, node: identity.node, group: identity.group,
-            base: view.terms.last, startsAnew: false, previous: chain, previousEnd: end)
-        let least = SegmentHeader.byteCount + RecordHeader.recordBytes(payload: 8) + size
-        let capacity = max(limits.segmentBytes, aligned(least, to: SegmentHeader.byteCount))
+            base: metadata.terms.last, isReset: false, previous: chain, previousEnd: end)
+        let minimumSize = SegmentHeader.byteCount + RecordHeader.recordBytes(payload: 8) + size
+        let capacity = max(limits.segmentBytes, aligned(minimumSize, to: SegmentHeader.byteCount))
         var batch = Batch(header, capacity: capacity, identity: identity)
         if isPlanted(.leavesHardStateBehind) { return batch }
-        if let state = view.hardState { batch.append(hardState: state) }
+        if let state = metadata.hardState { batch.append(hardState: state) }
         return batch
     }
 
@@ -252,7 +255,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
 
     mutating func spareWasRecycled() {
         if isPlanted(.staysShortOfSpace) { return }
-        if !folder.spares.isEmpty { isShortOfSpace = false }
+        if !segmentDirectory.spares.isEmpty { isShortOfSpace = false }
     }
 }
 

@@ -4,7 +4,7 @@ public import Primitives
 public import Store
 
 /// One watched key range, with its options.
-public struct WatchPart: Hashable, Sendable {
+public struct WatchRange: Hashable, Sendable {
     /// A kind of change.
     public enum Kind: String, Hashable, Sendable { case put, delete }
 
@@ -19,7 +19,7 @@ public struct WatchPart: Hashable, Sendable {
     /// Whether each event includes the key's previous version.
     public var withPrevious = false
     /// The keys that the client may see, or nil for all.
-    public var sight: Sight?
+    public var readableRanges: ReadableRanges?
 
     /// Watches all changes in a range, with values.
     public init(id: String? = nil, range: KeyRange) {
@@ -28,8 +28,8 @@ public struct WatchPart: Hashable, Sendable {
     }
 
     /// Returns whether a change to a key in the range should be sent.
-    public func wants(_ change: Change) -> Bool {
-        if let sight, !sight.sees(change.key) { return false }
+    public func matches(_ change: Change) -> Bool {
+        if let readableRanges, !readableRanges.contains(change.key) { return false }
         return switch only {
         case nil: true
         case .put?: !change.isDelete
@@ -49,12 +49,12 @@ public enum WatchFormat: Hashable, Sendable {
 /// All settings that determine a stream's contents. Streams with equal filters carry the same bytes.
 public struct WatchFilter: Hashable, Sendable {
     /// The watched ranges. There is at least one.
-    public var parts: [WatchPart]
+    public var parts: [WatchRange]
     /// The wire format.
     public var format: WatchFormat
 
     /// Creates a filter.
-    public init(parts: [WatchPart], format: WatchFormat) {
+    public init(parts: [WatchRange], format: WatchFormat) {
         self.parts = parts
         self.format = format
     }
@@ -77,11 +77,11 @@ public struct WatchRequest: Sendable {
     /// The stream's starting point.
     public var start: Start
     /// The number of revisions after which the stream ends, or nil for no limit.
-    public var most: Int?
+    public var maxRevisions: Int?
     /// The time after which the stream ends, or nil for no limit.
-    public var wait: Instant.Span?
+    public var wait: Instant.TimeAmount?
     /// The maximum interval between bookmarks. If nil, they are sent only when the stream is idle.
-    public var bookmarks: Instant.Span?
+    public var bookmarkInterval: Instant.TimeAmount?
 
     /// Creates a request for an unlimited stream.
     public init(filter: WatchFilter, start: Start) {

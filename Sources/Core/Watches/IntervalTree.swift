@@ -17,7 +17,7 @@ package struct IntervalTree: Sendable {
     private var nodes: [Node] = []
     private var free: [Int] = []
     private var root: Int?
-    private var priorities = SeededGenerator(seed: 0)
+    private var priorities = SeededRandom(seed: 0)
 
     package init() {}
 

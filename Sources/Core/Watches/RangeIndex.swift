@@ -6,7 +6,7 @@ import Store
 struct RangeIndex: Sendable {
     /// One range of one watcher group.
     struct Watch: Hashable, Sendable {
-        var audience: UInt32
+        var group: UInt32
         /// The index of the range in the group's filter.
         var part: UInt16
     }

@@ -36,9 +36,9 @@ public struct WatchTable: Sendable {
         /// enough for an efficient socket write.
         public var unsent = 32 << 10
         /// The budget for the unsent bytes of all streams, which is divided equally among them.
-        public var unsentInAll = 256 << 20
+        public var totalUnsent = 256 << 20
         /// The lower bound of the per-stream limit on unsent bytes.
-        public var leastUnsent = 16 << 10
+        public var minUnsent = 16 << 10
         /// The maximum size of the keys and values in one line, unless it has only one change.
         public var line = 256 << 10
         /// The maximum bytes that one catch-up reader sends per step.
@@ -46,19 +46,19 @@ public struct WatchTable: Sendable {
         /// The maximum changes that one catch-up reader scans per step.
         public var sliceChanges = 1024
         /// The maximum bytes that all catch-up readers send per step.
-        public var ownBytes = 512 << 10
+        public var catchUpBytes = 512 << 10
         /// The maximum changes that all catch-up readers scan per step.
-        public var ownChanges = 8192
+        public var catchUpChanges = 8192
         /// The maximum changes that the shared reader scans per step. Larger revisions are left to catch-up
         /// readers.
-        public var commonChanges = 4096
+        public var sharedChanges = 4096
         /// The maximum chunks that the shared reader sends per step. Further matching streams are left to
         /// catch-up readers.
-        public var commonPieces = 4096
+        public var sharedChunks = 4096
         /// The size in bytes of the cache of encoded chunks for catch-up readers.
-        public var kept = 4 << 20
+        public var chunkCache = 4 << 20
         /// The idle time after which a stream gets a heartbeat.
-        public var heartbeat = Instant.Span.seconds(10)
+        public var heartbeat = Instant.TimeAmount.seconds(10)
 
         /// Creates the default limits.
         public init() {}
@@ -67,7 +67,7 @@ public struct WatchTable: Sendable {
     /// Cumulative statistics.
     public struct Counters: Sendable, Equatable {
         /// The number of chunks with changes that were sent.
-        public var pieces: UInt64 = 0
+        public var chunks: UInt64 = 0
         /// The number of chunks with changes that were encoded.
         public var written: UInt64 = 0
         /// The number of times that a stream fell behind because its client was slow.
@@ -75,7 +75,7 @@ public struct WatchTable: Sendable {
         /// The number of streams that ended because of compaction.
         public var compacted: UInt64 = 0
         /// The number of streams opened.
-        public var begun: UInt64 = 0
+        public var opened: UInt64 = 0
     }
 
     /// The table's limits.
@@ -85,13 +85,13 @@ public struct WatchTable: Sendable {
     /// The number of open streams.
     public internal(set) var count = 0
     /// The number of streams that have a catch-up reader.
-    public internal(set) var behind = 0
+    public internal(set) var unsyncedCount = 0
 
     var watchers: [Watcher] = []
     var free: [UInt32] = []
     var byToken: [UInt64: UInt32] = [:]
-    var audiences: [Audience] = []
-    var freeAudiences: [UInt32] = []
+    var groups: [WatcherGroup] = []
+    var freeGroups: [UInt32] = []
     var lastSerial: UInt64 = 0
     var byFilter: [WatchFilter: UInt32] = [:]
     var index = RangeIndex()
@@ -104,16 +104,16 @@ public struct WatchTable: Sendable {
     /// The streams whose catch-up readers can continue, in round-robin order.
     var queue = FIFO<UInt32>()
     /// The streams whose unsent bytes the owner must report.
-    var unsure: [UInt32] = []
+    var reportRequests: [UInt32] = []
     var snapshots: [UInt32: SnapshotReader] = [:]
-    var kept = KeptPieces()
-    var wheel: DeadlineWheel
+    var chunkCache = ChunkCache()
+    var wheel: TimerWheel
     var due: [(slot: UInt32, tick: Int64)] = []
 
     /// Creates an empty table.
     public init(limits: Limits = Limits(), at now: Instant) {
         self.limits = limits
-        wheel = DeadlineWheel(at: now)
+        wheel = TimerWheel(at: now)
     }
 
     /// Whether there are no open streams.
@@ -124,12 +124,12 @@ public struct WatchTable: Sendable {
     /// The latest time to call ``step(_:at:wall:into:)``, or ``Instant/zero`` if there is work now.
     public var deadline: Instant {
         guard count > 0 else { return .never }
-        if isLate || !queue.isEmpty || !unsure.isEmpty { return .zero }
+        if isLate || !queue.isEmpty || !reportRequests.isEmpty { return .zero }
         return wheel.deadline
     }
 
     /// The current limit on one stream's unsent bytes.
-    var bound: Int { max(limits.leastUnsent, min(limits.unsent, limits.unsentInAll / max(1, count))) }
+    var unsentLimit: Int { max(limits.minUnsent, min(limits.unsent, limits.totalUnsent / max(1, count))) }
 }
 
 /// The state of one watch stream.
@@ -142,21 +142,21 @@ struct Watcher: Sendable {
         /// The stream starts at a revision that the shared reader has not reached.
         case ahead
         /// The stream is behind and has its own catch-up reader.
-        case own
+        case unsynced
         /// The stream is receiving its initial items.
         case snapshot
     }
 
     var state = State.free
     /// Whether part of the revision `next` has been sent, marked with `more`.
-    var isInside = false
+    var isMidRevision = false
     /// Whether the stream is in the catch-up queue.
     var isQueued = false
     /// Whether the stream is in the list of report requests.
-    var isAsked = false
+    var isReportRequested = false
     /// Whether the owner will report when the buffer has drained, so that no request is needed.
-    var isAwaited = false
-    var audience: UInt32 = 0
+    var isAwaitingDrain = false
+    var group: UInt32 = 0
     var token: UInt64 = 0
     /// The first revision that has not been sent. Unused while the stream is synced.
     var next = Revision.zero
@@ -165,21 +165,21 @@ struct Watcher: Sendable {
     /// An upper bound on the unsent bytes.
     var unsent = 0
     /// The size of the last chunk that did not fit, or zero if it did.
-    var refused = 0
+    var blockedBytes = 0
     /// The number of revisions until the stream's limit.
-    var left = Int.max
+    var remainingRevisions = Int.max
     /// The time at which data was last sent.
     var lastSent = Instant.zero
     /// The time at which a bookmark was last sent.
     var lastBookmark = Instant.zero
-    var bookmarks: Instant.Span?
+    var bookmarkInterval: Instant.TimeAmount?
     var end = Instant.never
     /// The tick of the stream's current entry in the timer wheel.
-    var scheduled = DeadlineWheel.none
+    var scheduled = TimerWheel.none
 }
 
 /// The streams that share one filter.
-struct Audience: Sendable {
+struct WatcherGroup: Sendable {
     /// A unique number that is never reused on this node.
     let serial: UInt64
     let filter: WatchFilter
@@ -191,25 +191,25 @@ struct Audience: Sendable {
 
 /// A cache of recently encoded chunks, for streams that reach the same revision slightly later. It drops the
 /// older half when it is full.
-struct KeptPieces: Sendable {
-    struct Name: Hashable, Sendable {
+struct ChunkCache: Sendable {
+    struct Key: Hashable, Sendable {
         /// The serial number of the group.
-        var audience: UInt64
+        var group: UInt64
         var revision: Revision
     }
 
-    private var young: [Name: [UInt8]] = [:]
-    private var old: [Name: [UInt8]] = [:]
+    private var recent: [Key: [UInt8]] = [:]
+    private var old: [Key: [UInt8]] = [:]
     private var bytes = 0
 
-    subscript(name: Name) -> [UInt8]? { young[name] ?? old[name] }
+    subscript(name: Key) -> [UInt8]? { recent[name] ?? old[name] }
 
-    mutating func insert(_ piece: [UInt8], _ name: Name, limit: Int) {
-        young[name] = piece
-        bytes += piece.count + 100
+    mutating func insert(_ chunk: [UInt8], _ name: Key, limit: Int) {
+        recent[name] = chunk
+        bytes += chunk.count + 100
         if bytes > limit / 2 {
-            old = young
-            young = [:]
+            old = recent
+            recent = [:]
             bytes = 0
         }
     }

@@ -116,9 +116,9 @@ extension Envelope {
             throw .unknownVersion(version)
         }
         level = FormatLevel(version - 1)
-        var isWhole = (try? trailer.fixed(UInt32.self)) == CRC32C.checksum(bytes[..<(bytes.count - 4)])
-        if isPlanted(.messagesUnchecked) { isWhole = true }
-        guard isWhole else { throw .damaged }
+        var isIntact = (try? trailer.fixed(UInt32.self)) == CRC32C.checksum(bytes[..<(bytes.count - 4)])
+        if isPlanted(.messagesUnchecked) { isIntact = true }
+        guard isIntact else { throw .damaged }
         do throws(ByteReaderError) {
             cluster = ClusterID(try reader.fixed())
             group = try reader.counter()

@@ -74,17 +74,17 @@ extension PeerMessage {
                     .init("type", .string("forward")), .init("term", forward.term.json),
                     .init("commands", .array(forward.commands.map(base64))),
                 ] + (forward.traces.isEmpty ? [] : [.init("traces", .array(forward.traces.map(\.json)))]))
-        case .forwardRefused(let refusal):
+        case .forwardRejected(let rejection):
             .object([
-                .init("type", .string("forward_refused")), .init("term", refusal.term.json),
-                .init("reason", .string(refusal.reason.name)),
-                .init("requests", .array(refusal.requests.map { .string("\($0)") })),
+                .init("type", .string("forward_refused")), .init("term", rejection.term.json),
+                .init("reason", .string(rejection.reason.name)),
+                .init("requests", .array(rejection.requests.map { .string("\($0)") })),
             ])
         case .transfer(let target):
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
         case .digest(let message):
             .object([.init("type", .string("digest")), .init("summary", .string(message.summary))])
-        case .note(let note):
+        case .inbox(let note):
             .object(
                 [
                     .init("type", .string("note")), .init("sender", .string(note.sender)),
@@ -103,8 +103,8 @@ extension PeerMessage {
             for element in try fields.array("commands") { commands.append(try decodeBase64(element)) }
             var forward = Forward(term: try fields.counter("term"), commands: commands)
             for element in fields.has("traces") ? try fields.array("traces") : [] {
-                let traced = try Forward.Traced(json: element)
-                guard traced.place < commands.count, traced.place > forward.traces.last?.place ?? -1 else {
+                let traced = try Forward.TracedCommand(json: element)
+                guard traced.index < commands.count, traced.index > forward.traces.last?.index ?? -1 else {
                     throw .json("'traces' must refer to existing commands, in order and at most once each")
                 }
                 forward.traces.append(traced)
@@ -255,14 +255,14 @@ extension TraceContext {
     }
 }
 
-extension Forward.Traced {
+extension Forward.TracedCommand {
     fileprivate var json: JSONValue {
-        .object([.init("command", number(UInt64(place)))] + trace.members)
+        .object([.init("command", number(UInt64(index)))] + trace.members)
     }
 
     fileprivate init(json value: JSONValue) throws(WireError) {
         let fields = try JSONFields(value, "trace")
-        guard let place = Int(exactly: try fields.unsigned("command")) else {
+        guard let index = Int(exactly: try fields.unsigned("command")) else {
             throw .json("'command' is too large")
         }
         let state = fields.has("tracestate") ? try fields.string("tracestate") : ""
@@ -270,11 +270,11 @@ extension Forward.Traced {
         guard let trace = TraceContext(traceparent: parent[...], state: state) else {
             throw .json("'traceparent' and 'tracestate' are not a trace context")
         }
-        self.init(place: place, trace: trace)
+        self.init(index: index, trace: trace)
     }
 }
 
-extension ForwardRefusal.Reason {
+extension ForwardRejection.Reason {
     fileprivate var name: String {
         switch self {
         case .notLeader: "not_leader"

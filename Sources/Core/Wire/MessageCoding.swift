@@ -15,11 +15,11 @@ private enum Tag: UInt8 {
     case readIndexRequest = 9
     case readIndexResponse = 10
     case forward = 32
-    case forwardRefused = 33
-    case note = 34
+    case forwardRejected = 33
+    case inbox = 34
     case transfer = 35
     case tracedForward = 36
-    case tracedNote = 37
+    case tracedInbox = 37
     case digest = 110
 }
 
@@ -33,8 +33,8 @@ extension PeerMessage {
         case .forward(let forward):
             let commands = forward.commands.reduce(32) { $0 + $1.count + 8 }
             return forward.traces.reduce(commands) { $0 + $1.trace.state.utf8.count + 32 }
-        case .forwardRefused(let refusal): return 32 + 16 * refusal.requests.count
-        case .note(let note):
+        case .forwardRejected(let rejection): return 32 + 16 * rejection.requests.count
+        case .inbox(let note):
             return 128 + note.body.count + (note.trace.map { $0.state.utf8.count + 32 } ?? 0)
         case .transfer: return 16
         case .digest: return 128
@@ -52,23 +52,23 @@ extension PeerMessage {
             guard !forward.traces.isEmpty else { return }
             writer.varint(UInt64(forward.traces.count))
             for traced in forward.traces {
-                writer.varint(UInt64(traced.place))
+                writer.varint(UInt64(traced.index))
                 writer.trace(traced.trace)
             }
-        case .forwardRefused(let refusal):
-            writer.byte(Tag.forwardRefused.rawValue)
-            writer.counter(refusal.term)
-            writer.byte(refusal.reason.rawValue)
-            writer.varint(UInt64(refusal.requests.count))
-            for request in refusal.requests { writer.request(request) }
+        case .forwardRejected(let rejection):
+            writer.byte(Tag.forwardRejected.rawValue)
+            writer.counter(rejection.term)
+            writer.byte(rejection.reason.rawValue)
+            writer.varint(UInt64(rejection.requests.count))
+            for request in rejection.requests { writer.request(request) }
         case .transfer(let target):
             writer.byte(Tag.transfer.rawValue)
             writer.counter(target ?? .zero)
         case .digest(let message):
             writer.byte(Tag.digest.rawValue)
             message.encode(into: &writer)
-        case .note(let note):
-            writer.byte(note.trace == nil ? Tag.note.rawValue : Tag.tracedNote.rawValue)
+        case .inbox(let note):
+            writer.byte(note.trace == nil ? Tag.inbox.rawValue : Tag.tracedInbox.rawValue)
             writer.string(note.sender)
             writer.string(note.recipient)
             writer.string(note.channel)
@@ -153,23 +153,23 @@ extension PeerMessage {
             for _ in 0..<count { forward.commands.append(Array(try reader.sized())) }
             if tag == .tracedForward { forward.traces = try reader.traces(ofCommands: count) }
             self = .forward(forward)
-        case .forwardRefused:
+        case .forwardRejected:
             let term = try reader.counter(Term.self)
-            guard let reason = ForwardRefusal.Reason(rawValue: try reader.byte()) else { throw .malformed }
+            guard let reason = ForwardRejection.Reason(rawValue: try reader.byte()) else { throw .malformed }
             let count = try reader.count()
             var requests: [RequestID] = []
             for _ in 0..<count { requests.append(try reader.request()) }
-            self = .forwardRefused(ForwardRefusal(term: term, reason: reason, requests: requests))
+            self = .forwardRejected(ForwardRejection(term: term, reason: reason, requests: requests))
         case .transfer:
             let target = try reader.counter(NodeID.self)
             self = .transfer(to: target == .zero ? nil : target)
         case .digest: self = .digest(try DigestMessage(from: &reader))
-        case .note, .tracedNote:
-            self = .note(
-                Note(
+        case .inbox, .tracedInbox:
+            self = .inbox(
+                InboxMessage(
                     sender: try reader.string(), recipient: try reader.string(), channel: try reader.string(),
                     id: try reader.request(), body: Array(try reader.sized()),
-                    trace: tag == .tracedNote ? try reader.trace() : nil))
+                    trace: tag == .tracedInbox ? try reader.trace() : nil))
         default:
             let term = try reader.counter(Term.self)
             let body = try Self.body(tag, from: &reader)
@@ -212,7 +212,7 @@ extension PeerMessage {
         case .readIndexResponse:
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
-        case .forward, .forwardRefused, .note, .transfer, .tracedForward, .tracedNote, .digest:
+        case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest:
             throw .malformed
         }
     }
@@ -275,14 +275,15 @@ extension ByteReader {
     }
 
     /// Reads the traces of a forward. There is at least one, and each belongs to a different command.
-    fileprivate mutating func traces(ofCommands count: Int) throws(ByteReaderError) -> [Forward.Traced] {
+    fileprivate mutating func traces(ofCommands count: Int) throws(ByteReaderError) -> [Forward.TracedCommand]
+    {
         let traceCount = try self.count()
         guard traceCount > 0 else { throw .malformed }
-        var traces: [Forward.Traced] = []
+        var traces: [Forward.TracedCommand] = []
         for _ in 0..<traceCount {
-            let place = try self.count()
-            guard place < count, traces.last.map({ $0.place < place }) ?? true else { throw .malformed }
-            traces.append(Forward.Traced(place: place, trace: try trace()))
+            let index = try self.count()
+            guard index < count, traces.last.map({ $0.index < index }) ?? true else { throw .malformed }
+            traces.append(Forward.TracedCommand(index: index, trace: try trace()))
         }
         return traces
     }

@@ -2,7 +2,7 @@
 
 import COpenSSL
 
-extension Secret {
+extension Crypto {
     /// Returns the MD5 digest, or nil if OpenSSL is configured without MD5.
     public static func md5(_ bytes: [UInt8]) -> [UInt8]? {
         guard let algorithm = EVP_MD_fetch(nil, "MD5", "-fips") else { return nil }

@@ -28,9 +28,9 @@ public struct MultiHandle: ~Copyable {
         /// The TLS files for verifying servers and authenticating to them.
         public var files = ClientFiles()
         /// The timeout for connecting.
-        public var connectTimeout = Instant.Span.seconds(1)
+        public var connectTimeout = Instant.TimeAmount.seconds(1)
         /// The maximum idle time of a reused connection. It must be shorter than the servers' idle timeout.
-        public var idleConnectionAge = Instant.Span.seconds(60)
+        public var idleConnectionAge = Instant.TimeAmount.seconds(60)
         /// The maximum number of idle connections.
         public var idleConnections = 64
 
@@ -41,7 +41,7 @@ public struct MultiHandle: ~Copyable {
     /// A finished transfer. Its slot is free again.
     public struct Finished: Sendable {
         /// The slot that was returned when the transfer started.
-        public let place: Int
+        public let slot: Int
         /// The status code, or the error.
         public let outcome: Result<Int, CurlError>
         package let body: [UInt8]
@@ -50,13 +50,13 @@ public struct MultiHandle: ~Copyable {
     }
 
     private let multi: UnsafeMutableRawPointer
-    private let book: UnsafeMutablePointer<Book>
+    private let callbackState: UnsafeMutablePointer<CallbackState>
     private var headers: Headers
     private let settings: Settings
     // Manually allocated, because slots hold noncopyable easy handles and can't be stored in an array.
-    private var places: UnsafeMutablePointer<Place>
+    private var slots: UnsafeMutablePointer<Slot>
     private var capacity = 8
-    private var placeCount = 0
+    private var slotCount = 0
     private var free: [Int] = []
 
     /// Creates a handle without transfers.
@@ -66,35 +66,35 @@ public struct MultiHandle: ~Copyable {
         self.multi = multi
         self.settings = settings
         headers = Headers(post: settings.postHeaders, get: settings.getHeaders)
-        places = .allocate(capacity: capacity)
-        book = .allocate(capacity: 1)
-        book.initialize(to: Book())
-        _ = parley_curl_multi_set_socket_function(multi, noteSocket)
-        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_SOCKETDATA, book)
-        _ = parley_curl_multi_set_timer_function(multi, noteTimer)
-        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_TIMERDATA, book)
+        slots = .allocate(capacity: capacity)
+        callbackState = .allocate(capacity: 1)
+        callbackState.initialize(to: CallbackState())
+        _ = parley_curl_multi_set_socket_function(multi, socketCallback)
+        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_SOCKETDATA, callbackState)
+        _ = parley_curl_multi_set_timer_function(multi, timerCallback)
+        _ = parley_curl_multi_set_pointer(multi, CURLMOPT_TIMERDATA, callbackState)
         _ = parley_curl_multi_set_long(multi, CURLMOPT_MAXCONNECTS, settings.idleConnections)
     }
 
     deinit {
-        for index in 0..<placeCount {
-            if places[index].isBusy { curl_multi_remove_handle(multi, places[index].easy.pointer) }
-            (places + index).deinitialize(count: 1)
+        for index in 0..<slotCount {
+            if slots[index].isBusy { curl_multi_remove_handle(multi, slots[index].easy.pointer) }
+            (slots + index).deinitialize(count: 1)
         }
         curl_multi_cleanup(multi)
-        places.deallocate()
-        book.deinitialize(count: 1)
-        book.deallocate()
+        slots.deallocate()
+        callbackState.deinitialize(count: 1)
+        callbackState.deallocate()
     }
 
     /// The number of transfers in flight.
-    public var count: Int { placeCount - free.count }
+    public var count: Int { slotCount - free.count }
 
     /// Sets the header lines for transfers that start from now on.
-    public mutating func say(post: [String], get: [String]) { headers = Headers(post: post, get: get) }
+    public mutating func setHeaders(post: [String], get: [String]) { headers = Headers(post: post, get: get) }
 
     /// When ``timeout(at:)`` is due.
-    public var deadline: Instant { book.pointee.deadline }
+    public var deadline: Instant { callbackState.pointee.deadline }
 
     /// Starts a POST and returns the transfer's slot.
     ///
@@ -102,81 +102,82 @@ public struct MultiHandle: ~Copyable {
     /// Otherwise the URL's host must be numeric, because libcurl may block on its resolver thread and stall
     /// all transfers.
     public mutating func post(
-        _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.Span, responseLimit: Int,
+        _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.TimeAmount,
+        responseLimit: Int,
         at now: Instant
     ) -> Int {
-        let place = takePlace()
-        places[place].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
-        places[place].body.clear()
-        places[place].body.limit = .max
+        let slot = allocateSlot()
+        slots[slot].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
+        slots[slot].body.clear()
+        slots[slot].body.limit = .max
         body.withUnsafeBytes { bytes in
-            if let start = bytes.baseAddress { _ = places[place].body.append(start, bytes.count) }
+            if let start = bytes.baseAddress { _ = slots[slot].body.append(start, bytes.count) }
         }
-        let easy = places[place].easy.pointer
+        let easy = slots[slot].easy.pointer
         _ = parley_curl_set_offset(easy, CURLOPT_POSTFIELDSIZE_LARGE, Int64(body.count))
         let nothing: StaticString = ""
-        let fields = places[place].body.bytes.baseAddress ?? nothing.utf8Start
-        places[place].easy.set(CURLOPT_POSTFIELDS, UnsafeRawPointer(fields))
-        places[place].become(.post, headers)
-        begin(place, at: now)
-        return place
+        let fields = slots[slot].body.bytes.baseAddress ?? nothing.utf8Start
+        slots[slot].easy.set(CURLOPT_POSTFIELDS, UnsafeRawPointer(fields))
+        slots[slot].configure(.post, headers)
+        begin(slot, at: now)
+        return slot
     }
 
     /// Starts a ranged GET and returns the transfer's slot. `address` works as for a POST.
     public mutating func get(
-        _ url: String, via address: String? = nil, range: ClosedRange<UInt64>, timeout: Instant.Span,
+        _ url: String, via address: String? = nil, range: ClosedRange<UInt64>, timeout: Instant.TimeAmount,
         responseLimit: Int, at now: Instant
     ) -> Int {
-        let place = takePlace()
-        places[place].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
-        places[place].become(.get, headers)
-        places[place].easy.set(CURLOPT_RANGE, "\(range.lowerBound)-\(range.upperBound)")
-        begin(place, at: now)
-        return place
+        let slot = allocateSlot()
+        slots[slot].prepare(url, via: address, timeout: timeout, responseLimit: responseLimit)
+        slots[slot].configure(.get, headers)
+        slots[slot].easy.set(CURLOPT_RANGE, "\(range.lowerBound)-\(range.upperBound)")
+        begin(slot, at: now)
+        return slot
     }
 
     /// Cancels a transfer. Returns true if any part of its request may have been sent.
-    public mutating func cancel(_ place: Int) -> Bool {
-        let hasSent = places[place].easy.hasSent
-        curl_multi_remove_handle(multi, places[place].easy.pointer)
-        release(place)
+    public mutating func cancel(_ slot: Int) -> Bool {
+        let hasSent = slots[slot].easy.hasSent
+        curl_multi_remove_handle(multi, slots[slot].easy.pointer)
+        release(slot)
         return hasSent
     }
 
     /// Fails a transfer with a timeout error.
-    public mutating func giveUp(_ place: Int) -> Finished {
-        let error = CurlError(CURLE_OPERATION_TIMEDOUT, reached: cancel(place))
-        return Finished(place: place, outcome: .failure(error), body: [], contentRange: nil)
+    public mutating func failWithTimeout(_ slot: Int) -> Finished {
+        let error = CurlError(CURLE_OPERATION_TIMEDOUT, reached: cancel(slot))
+        return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
     }
 
     /// Returns a counter that changes while a transfer makes progress: the bytes that the server has
     /// acknowledged plus the bytes received.
-    public func motion(of place: Int) -> Int64 {
-        let easy = places[place].easy.pointer
+    public func progress(of slot: Int) -> Int64 {
+        let easy = slots[slot].easy.pointer
         var (sent, received): (Int64, Int64) = (0, 0)
         _ = parley_curl_get_offset(easy, CURLINFO_SIZE_UPLOAD_T, &sent)
         _ = parley_curl_get_offset(easy, CURLINFO_SIZE_DOWNLOAD_T, &received)
-        let socket = book.pointee.users.firstIndex(of: easy)
+        let socket = callbackState.pointee.handlesBySocket.firstIndex(of: easy)
         return sent + received - (socket.map { parley_unacknowledged(Int32($0)) } ?? 0)
     }
 
     /// Notifies libcurl that one of its sockets is ready.
     public mutating func act(on socket: Int32, read: Bool, write: Bool, failed: Bool, at now: Instant) {
-        let what =
+        let events =
             (read ? CURL_CSELECT_IN : 0) | (write ? CURL_CSELECT_OUT : 0) | (failed ? CURL_CSELECT_ERR : 0)
-        act(socket, what, now)
+        act(socket, events, now)
     }
 
     /// Notifies libcurl that its deadline has passed.
     public mutating func timeout(at now: Instant) {
-        book.pointee.deadline = .never
+        callbackState.pointee.deadline = .never
         act(CURL_SOCKET_TIMEOUT, 0, now)
     }
 
     /// Takes the socket changes since the last call, at most one per socket.
     public mutating func takeChanges(into changes: inout [SocketChange]) {
         changes.removeAll(keepingCapacity: true)
-        swap(&changes, &book.pointee.changes)
+        swap(&changes, &callbackState.pointee.changes)
     }
 
     /// Removes and returns the next finished transfer.
@@ -190,62 +191,62 @@ public struct MultiHandle: ~Copyable {
             let code = parley_curl_message_result(message)
             var tag: UnsafeMutableRawPointer?
             _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
-            let place = Int(bitPattern: tag)
-            let finished = result(place, code)
+            let slot = Int(bitPattern: tag)
+            let finished = result(slot, code)
             curl_multi_remove_handle(multi, easy)
-            release(place)
+            release(slot)
             return finished
         }
         return nil
     }
 
-    private func result(_ place: Int, _ code: CURLcode) -> Finished {
-        let sink = places[place].response.pointee
-        let isGet = places[place].kind == .get
+    private func result(_ slot: Int, _ code: CURLcode) -> Finished {
+        let sink = slots[slot].response.pointee
+        let isGet = slots[slot].kind == .get
         guard code == CURLE_OK else {
             let error = CurlError(
-                code, detail: places[place].tlsFailure(code), tooLarge: sink.isOverLimit ? sink.limit : nil,
-                reached: places[place].easy.hasSent)
-            return Finished(place: place, outcome: .failure(error), body: [], contentRange: nil)
+                code, detail: slots[slot].tlsFailure(code), tooLarge: sink.isOverLimit ? sink.limit : nil,
+                reached: slots[slot].easy.hasSent)
+            return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
         }
         return Finished(
-            place: place, outcome: .success(places[place].easy.status), body: Array(sink.bytes),
-            contentRange: isGet ? places[place].easy.responseField("Content-Range") : nil)
+            slot: slot, outcome: .success(slots[slot].easy.status), body: Array(sink.bytes),
+            contentRange: isGet ? slots[slot].easy.responseField("Content-Range") : nil)
     }
 
-    private mutating func begin(_ place: Int, at now: Instant) {
-        book.pointee.now = now
-        places[place].isBusy = true
-        let code = curl_multi_add_handle(multi, places[place].easy.pointer)
+    private mutating func begin(_ slot: Int, at now: Instant) {
+        callbackState.pointee.now = now
+        slots[slot].isBusy = true
+        let code = curl_multi_add_handle(multi, slots[slot].easy.pointer)
         precondition(code == CURLM_OK, "curl_multi_add_handle: \(code.rawValue)")
     }
 
-    private mutating func act(_ socket: Int32, _ what: Int32, _ now: Instant) {
-        book.pointee.now = now
+    private mutating func act(_ socket: Int32, _ events: Int32, _ now: Instant) {
+        callbackState.pointee.now = now
         var running: Int32 = 0
-        let code = curl_multi_socket_action(multi, socket, what, &running)
+        let code = curl_multi_socket_action(multi, socket, events, &running)
         precondition(
             code == CURLM_OK || code == CURLM_BAD_SOCKET, "curl_multi_socket_action: \(code.rawValue)")
     }
 
-    private mutating func release(_ place: Int) {
-        places[place].isBusy = false
-        places[place].response.pointee.clear()
-        free.append(place)
+    private mutating func release(_ slot: Int) {
+        slots[slot].isBusy = false
+        slots[slot].response.pointee.clear()
+        free.append(slot)
     }
 
-    private mutating func takePlace() -> Int {
-        if let place = free.popLast() { return place }
-        if placeCount == capacity {
-            let larger = UnsafeMutablePointer<Place>.allocate(capacity: capacity * 2)
-            larger.moveInitialize(from: places, count: placeCount)
-            places.deallocate()
-            places = larger
+    private mutating func allocateSlot() -> Int {
+        if let slot = free.popLast() { return slot }
+        if slotCount == capacity {
+            let larger = UnsafeMutablePointer<Slot>.allocate(capacity: capacity * 2)
+            larger.moveInitialize(from: slots, count: slotCount)
+            slots.deallocate()
+            slots = larger
             capacity *= 2
         }
-        (places + placeCount).initialize(to: Place(placeCount, settings))
-        placeCount += 1
-        return placeCount - 1
+        (slots + slotCount).initialize(to: Slot(slotCount, settings))
+        slotCount += 1
+        return slotCount - 1
     }
 }
 
@@ -260,7 +261,7 @@ private final class Headers {
 }
 
 /// A pooled easy handle and the buffers that libcurl reads and writes.
-private struct Place: ~Copyable {
+private struct Slot: ~Copyable {
     enum Kind { case none, post, get }
 
     let easy = EasyHandle()
@@ -319,7 +320,9 @@ private struct Place: ~Copyable {
         errorText.deallocate()
     }
 
-    mutating func prepare(_ url: String, via address: String?, timeout: Instant.Span, responseLimit: Int) {
+    mutating func prepare(
+        _ url: String, via address: String?, timeout: Instant.TimeAmount, responseLimit: Int
+    ) {
         easy.set(CURLOPT_URL, url)
         tls?.failure = nil
         if address != self.address { connect(to: address) }
@@ -337,7 +340,7 @@ private struct Place: ~Copyable {
         self.address = address
     }
 
-    mutating func become(_ kind: Kind, _ headers: Headers) {
+    mutating func configure(_ kind: Kind, _ headers: Headers) {
         guard kind != self.kind || headers !== self.headers else { return }
         self.kind = kind
         easy.set(kind == .post ? CURLOPT_POST : CURLOPT_HTTPGET, 1)
@@ -352,35 +355,37 @@ private struct Place: ~Copyable {
 }
 
 /// The state that libcurl's callbacks record.
-private struct Book {
+private struct CallbackState {
     var changes: [MultiHandle.SocketChange] = []
     /// The easy handle that is waiting on each socket, indexed by descriptor.
-    var users: [UnsafeMutableRawPointer?] = []
+    var handlesBySocket: [UnsafeMutableRawPointer?] = []
     var deadline = Instant.never
     var now = Instant.zero
 }
 
-private let noteSocket: curl_socket_callback = { easy, socket, what, context, _ in
+private let socketCallback: curl_socket_callback = { easy, socket, events, context, _ in
     guard let context else { return 0 }
-    let book = context.assumingMemoryBound(to: Book.self)
-    while book.pointee.users.count <= Int(socket) { book.pointee.users.append(nil) }
-    book.pointee.users[Int(socket)] = what == CURL_POLL_REMOVE ? nil : easy
+    let callbackState = context.assumingMemoryBound(to: CallbackState.self)
+    while callbackState.pointee.handlesBySocket.count <= Int(socket) {
+        callbackState.pointee.handlesBySocket.append(nil)
+    }
+    callbackState.pointee.handlesBySocket[Int(socket)] = events == CURL_POLL_REMOVE ? nil : easy
     let change = MultiHandle.SocketChange(
-        socket: socket, read: what == CURL_POLL_IN || what == CURL_POLL_INOUT,
-        write: what == CURL_POLL_OUT || what == CURL_POLL_INOUT)
+        socket: socket, read: events == CURL_POLL_IN || events == CURL_POLL_INOUT,
+        write: events == CURL_POLL_OUT || events == CURL_POLL_INOUT)
     // Keep only the latest change, because the descriptor may have been closed and reused for a new socket.
-    if let known = book.pointee.changes.firstIndex(where: { $0.socket == socket }) {
-        book.pointee.changes[known] = change
+    if let known = callbackState.pointee.changes.firstIndex(where: { $0.socket == socket }) {
+        callbackState.pointee.changes[known] = change
     } else {
-        book.pointee.changes.append(change)
+        callbackState.pointee.changes.append(change)
     }
     return 0
 }
 
-private let noteTimer: curl_multi_timer_callback = { _, milliseconds, context in
+private let timerCallback: curl_multi_timer_callback = { _, milliseconds, context in
     guard let context else { return 0 }
-    let book = context.assumingMemoryBound(to: Book.self)
-    book.pointee.deadline =
-        milliseconds < 0 ? .never : book.pointee.now + Instant.Span.milliseconds(milliseconds)
+    let callbackState = context.assumingMemoryBound(to: CallbackState.self)
+    callbackState.pointee.deadline =
+        milliseconds < 0 ? .never : callbackState.pointee.now + Instant.TimeAmount.milliseconds(milliseconds)
     return 0
 }

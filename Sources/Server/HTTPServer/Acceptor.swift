@@ -9,20 +9,20 @@ struct Acceptor: ~Copyable {
     private let listener: TCPListener
     private let token: UInt64
     /// A spare descriptor. When none are left, it is released to accept and close a waiting connection.
-    private var reserve: Descriptor?
+    private var spareDescriptor: Descriptor?
     private(set) var isListening = false
     /// When accepting resumes after the system ran out of descriptors or memory.
     private(set) var resumesAt = Instant.never
 
     /// The maximum number of accepts per event loop iteration, so that a connection flood does not starve
     /// requests.
-    static let perTurn = 64
-    private static let rest = Instant.Span.milliseconds(50)
+    static let maxAcceptsPerIteration = 64
+    private static let backoff = Instant.TimeAmount.milliseconds(50)
 
     init(listeningOn address: String, token: UInt64) throws(ListenError) {
         listener = try TCPListener(on: address)
         self.token = token
-        reserve = Acceptor.makeReserve()
+        spareDescriptor = Acceptor.openSpareDescriptor()
     }
 
     var address: SocketAddress { listener.address }
@@ -41,21 +41,22 @@ struct Acceptor: ~Copyable {
     }
 
     /// Stops new TCP handshakes from starting.
-    func dropNewcomers() { listener.dropNewcomers() }
+    func dropNewConnections() { listener.dropNewConnections() }
 
     /// Returns the next pending connection, if there is one and a descriptor is available.
-    mutating func accept(at now: Instant, on poller: borrowing Poller, refused: inout UInt64) -> Descriptor? {
-        for _ in 0..<Self.perTurn {
+    mutating func accept(at now: Instant, on poller: borrowing Poller, rejected: inout UInt64) -> Descriptor?
+    {
+        for _ in 0..<Self.maxAcceptsPerIteration {
             switch listener.accept() {
             case .connection(let socket): return socket
-            case .nobody: return nil
-            case .lost: continue
+            case .wouldBlock: return nil
+            case .aborted: continue
             case .exhausted(let error):
-                refused += 1
+                rejected += 1
                 if error.code == EMFILE, dropOne() { continue }
                 // epoll is level-triggered and would spin, so stop polling the listener briefly.
                 stop(on: poller)
-                resumesAt = now + Self.rest
+                resumesAt = now + Self.backoff
                 return nil
             }
         }
@@ -65,24 +66,24 @@ struct Acceptor: ~Copyable {
     /// Resumes accepting once the backoff has passed.
     mutating func resume(at now: Instant, on poller: borrowing Poller) {
         guard resumesAt <= now else { return }
-        if reserve == nil { reserve = Acceptor.makeReserve() }
+        if spareDescriptor == nil { spareDescriptor = Acceptor.openSpareDescriptor() }
         do throws(SystemError) {
             try start(on: poller)
         } catch {
-            resumesAt = now + Self.rest
+            resumesAt = now + Self.backoff
         }
     }
 
     /// Uses the spare descriptor to accept one connection and close it immediately.
     private mutating func dropOne() -> Bool {
-        guard reserve != nil else { return false }
-        reserve = nil
+        guard spareDescriptor != nil else { return false }
+        spareDescriptor = nil
         _ = listener.accept()
-        reserve = Acceptor.makeReserve()
-        return reserve != nil
+        spareDescriptor = Acceptor.openSpareDescriptor()
+        return spareDescriptor != nil
     }
 
-    private static func makeReserve() -> Descriptor? {
+    private static func openSpareDescriptor() -> Descriptor? {
         try? Files.open("/dev/null", .read)
     }
 }

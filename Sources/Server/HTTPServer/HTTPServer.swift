@@ -17,7 +17,7 @@ public struct HTTPServer: ~Copyable {
         public var accepted: UInt64 = 0
         /// Connections over ``HTTPServer/maxConnections`` that did not qualify for a reserved slot, and
         /// accepts that failed for lack of descriptors or memory.
-        public var refused: UInt64 = 0
+        public var rejected: UInt64 = 0
         /// Connections that were closed, for any reason.
         public var closed: UInt64 = 0
         /// Requests passed to the owner.
@@ -40,21 +40,21 @@ public struct HTTPServer: ~Copyable {
     /// does not qualify, it gets a 503 response and the connection is closed.
     public struct Reserve: Sendable {
         /// The number of reserved slots.
-        public var places: Int
+        public var slots: Int
         /// Returns whether a request qualifies for a reserved slot. Its body may not have arrived yet.
-        public var isFor: @Sendable (Request) -> Bool
+        public var matches: @Sendable (Request) -> Bool
 
         /// Reserves slots for the matching requests. If none match, the slots only serve to send clients the
         /// 503 response.
-        public init(places: Int = 128, isFor: @escaping @Sendable (Request) -> Bool = { _ in false }) {
-            self.places = places
-            self.isFor = isFor
+        public init(slots: Int = 128, matches: @escaping @Sendable (Request) -> Bool = { _ in false }) {
+            self.slots = slots
+            self.matches = matches
         }
     }
 
     /// Admits or rejects a request after its head has arrived and before its body is read, like
     /// ``HTTP/Connection/Admission``.
-    public typealias Admission = @Sendable (Request, Visitor) -> Response?
+    public typealias Admission = @Sendable (Request, ConnectionInfo) -> Response?
 
     /// The maximum number of open connections, not counting the ``Reserve``.
     public let maxConnections: Int
@@ -64,17 +64,17 @@ public struct HTTPServer: ~Copyable {
     let limits: Limits
     let tag: UInt8
     let admission: Admission?
-    let handshakes: Handshakes?
-    var ended: [Handshakes.Ended] = []
+    let handshakes: HandshakeWorker?
+    var finishedHandshakes: [HandshakeWorker.Completion] = []
     /// The connections whose TLS records were read in this iteration and are not decrypted yet.
-    var fetched: [ConnectionID] = []
+    var pendingDecryption: [ConnectionID] = []
     let reserve: Reserve
     /// The connections in reserved slots, oldest first.
     var reserved: [UInt32] = []
     var acceptor: Acceptor
     var table = ConnectionTable()
-    var wheel: DeadlineWheel
-    var moment: Moment
+    var wheel: TimerWheel
+    var tickContext: TickContext
     /// The slots that changed in this iteration.
     var touched: [UInt32] = []
     var settling: [UInt32] = []
@@ -102,9 +102,9 @@ public struct HTTPServer: ~Copyable {
     public init(
         listeningOn address: String, limits: Limits = Limits(), maxConnections: Int = 10_000,
         reserve: Reserve = Reserve(), name: String = "parley", tag: UInt8 = 0x48,
-        handshakes: Handshakes? = nil, admission: Admission? = nil
+        handshakes: HandshakeWorker? = nil, admission: Admission? = nil
     ) throws(ListenError) {
-        precondition(maxConnections > 0 && reserve.places > 0)
+        precondition(maxConnections > 0 && reserve.slots > 0)
         self.reserve = reserve
         acceptor = try Acceptor(listeningOn: address, token: Self.token(tag, .max, 0))
         self.limits = limits
@@ -113,8 +113,8 @@ public struct HTTPServer: ~Copyable {
         self.handshakes = handshakes
         self.admission = admission
         let now = Clock.now()
-        wheel = DeadlineWheel(at: now)
-        moment = Moment(now: now, wallTime: Clock.wallTime(), server: name)
+        wheel = TimerWheel(at: now)
+        tickContext = TickContext(now: now, wallTime: Clock.wallTime(), server: name)
         buffer = ReceiveBuffer(capacity: 64 * 1024)
     }
 
@@ -136,11 +136,13 @@ public struct HTTPServer: ~Copyable {
     public mutating func register(with poller: borrowing Poller) throws(SystemError) {
         try acceptor.start(on: poller)
         guard let handshakes else { return }
-        try poller.add(handshakes.ended.bell.descriptor, token: Self.token(tag, Self.bellSlot, 0), for: .read)
+        try poller.add(
+            handshakes.finished.wakeup.descriptor, token: Self.token(tag, Self.handshakeEventSlot, 0),
+            for: .read)
     }
 
     /// The slot number in the poller token that signals finished handshakes.
-    private static var bellSlot: UInt32 { .max - 1 }
+    private static var handshakeEventSlot: UInt32 { .max - 1 }
 
     /// Starts a graceful shutdown. Each connection closes after at most one more response, to a request that
     /// is in flight or arriving. Idle connections close now. Watched connections and later ones are not
@@ -148,19 +150,19 @@ public struct HTTPServer: ~Copyable {
     public mutating func finishConnections(at now: Instant) {
         advance(to: now)
         for index in 0..<table.slotCount where table.isOpen(index) && !table[index].isWatched {
-            table[index].http.finish(at: moment)
+            table[index].http.drain(at: tickContext)
             touch(index)
         }
     }
 
     /// Whether only watched connections remain open.
-    public var isQuiet: Bool {
+    public var isDrained: Bool {
         !(0..<table.slotCount).contains { table.isOpen($0) && !table[$0].isWatched }
     }
 
     /// Stops new TCP handshakes but lets those in progress complete, so that the owner can stop the server
     /// shortly afterwards without resetting any client.
-    public func dropNewcomers() { acceptor.dropNewcomers() }
+    public func dropNewConnections() { acceptor.dropNewConnections() }
 
     /// Handles a readiness event for one of the server's tokens, and adds the resulting events to the inbox.
     public mutating func handle(
@@ -168,8 +170,10 @@ public struct HTTPServer: ~Copyable {
     ) {
         advance(to: now)
         let slot = UInt32(truncatingIfNeeded: ready.token)
-        guard slot != .max else { return acceptWaiting(on: poller) }
-        guard slot != Self.bellSlot else { return takeEncrypted(on: poller, into: &inbox) }
+        guard slot != .max else { return acceptPending(on: poller) }
+        guard slot != Self.handshakeEventSlot else {
+            return handleFinishedHandshakes(on: poller, into: &inbox)
+        }
         let index = Int(slot)
         // The event may belong to an earlier connection in the same slot.
         guard table.isOpen(index), token(at: index) == ready.token else { return }
@@ -179,7 +183,9 @@ public struct HTTPServer: ~Copyable {
         }
         if ready.isReadable && table[index].interest.contains(.read) {
             if handshakes != nil, beginsHandshake(index, on: poller) { return }
-            if table[index].fetch(through: buffer.bytes) { return fetched.append(table.id(at: index)) }
+            if table[index].fetch(through: buffer.bytes) {
+                return pendingDecryption.append(table.id(at: index))
+            }
             receive(index, into: &inbox)
         } else if ready.hasFailed {
             drop(index, into: &inbox)
@@ -195,21 +201,21 @@ public struct HTTPServer: ~Copyable {
         for (slot, tick) in due {
             let index = Int(slot)
             guard table.scheduled(index) == tick else { continue }
-            table.setScheduled(index, DeadlineWheel.none)
+            table.setScheduled(index, TimerWheel.none)
             guard table.isOpen(index) else { continue }
-            if table[index].privacy == .handshake, table[index].deadline <= now {
+            if table[index].tlsState == .handshake, table[index].deadline <= now {
                 // No response can be sent before the TLS handshake has finished.
                 remove(index)
                 continue
             }
-            table[index].expire(at: moment)
+            table[index].expire(at: tickContext)
             touch(index)
         }
         due.removeAll(keepingCapacity: true)
     }
 
     mutating func advance(to now: Instant) {
-        if now != moment.now { moment.advance(to: now, wallTime: Clock.wallTime()) }
+        if now != tickContext.now { tickContext.advance(to: now, wallTime: Clock.wallTime()) }
     }
 
     static func token(_ tag: UInt8, _ slot: UInt32, _ generation: UInt32) -> UInt64 {

@@ -19,7 +19,7 @@ public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// The transport-level information about a client, independent of its requests.
-public struct Visitor: Sendable, Equatable {
+public struct ConnectionInfo: Sendable, Equatable {
     /// Whether the connection uses TLS.
     public var isEncrypted = false
     /// The client certificate, if one was presented.

@@ -14,7 +14,7 @@ struct Slot: ~Copyable {
     /// Whether the slot is in the server's list of slots to flush.
     var isTouched = false
     /// Whether the owner has a request to which it has not fully responded.
-    var owesAnswer = false
+    var awaitsResponse = false
     /// Whether the owner is notified when the connection closes.
     var isWatched = false
     /// Whether the request in flight is cancelled when the client ends its side.
@@ -30,33 +30,33 @@ struct Slot: ~Copyable {
     /// Set if the connection is over the limit and occupies a reserved slot.
     var reserved: Reserved?
 
-    var privacy = Privacy.unknown
+    var tlsState = TLSState.unknown
     /// The client's address and TLS details.
-    private(set) var visitor: Visitor
+    private(set) var connectionInfo: ConnectionInfo
     /// Owns the session that `encryption` refers to.
     private var session: TLSSession?
     private var encryption: TLSSession.Reference?
 
-    enum Privacy {
+    enum TLSState {
         /// The client has not sent anything yet.
         case unknown
         case none
         /// Another thread is performing the handshake, so the socket must not be used.
         case handshake
-        case whole
+        case established
     }
 
     enum Reserved {
         /// The client has not sent a request yet, or its request was rejected.
         case unproven
         /// The first request qualified for a reserved slot.
-        case rightly
+        case qualified
     }
 
-    init(socket: consuming Descriptor, http: Connection, visitor: Visitor) {
+    init(socket: consuming Descriptor, http: Connection, connectionInfo: ConnectionInfo) {
         self.socket = socket
         self.http = http
-        self.visitor = visitor
+        self.connectionInfo = connectionInfo
     }
 }
 
@@ -64,7 +64,7 @@ struct Slot: ~Copyable {
 // all its buffers, on every access.
 extension Slot {
     /// The result of a read.
-    enum Input {
+    enum ReadResult {
         case bytes(Int)
         case end
         case nothing
@@ -77,16 +77,18 @@ extension Slot {
     }
 
     /// Reads once and passes the bytes to the HTTP parser.
-    mutating func receive(into buffer: UnsafeMutableRawBufferPointer, at moment: Moment) -> Input {
+    mutating func receive(into buffer: UnsafeMutableRawBufferPointer, at tickContext: TickContext)
+        -> ReadResult
+    {
         switch encryption?.receive(into: buffer) ?? socket.receive(into: buffer) {
-        case .moved(let count):
-            http.received(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: moment)
+        case .transferred(let count):
+            http.received(UnsafeRawBufferPointer(rebasing: buffer[..<count]), at: tickContext)
             // TLS may deliver the end of the stream together with data. A plain socket reports it on the next
             // read.
-            if encryption?.hasEnded == true { http.receivedEnd(at: moment) }
+            if encryption?.hasEnded == true { http.receivedEnd(at: tickContext) }
             return .bytes(count)
-        case .ended:
-            http.receivedEnd(at: moment)
+        case .endOfStream:
+            http.receivedEnd(at: tickContext)
             return .end
         case .blocked: return .nothing
         case .broken: return .broken
@@ -97,9 +99,9 @@ extension Slot {
     mutating func encrypt(by session: consuming TLSSession, _ certificate: ClientCertificate?) {
         encryption = session.reference
         self.session = consume session
-        privacy = .whole
-        visitor.isEncrypted = true
-        visitor.certificate = certificate
+        tlsState = .established
+        connectionInfo.isEncrypted = true
+        connectionInfo.certificate = certificate
     }
 
     /// Whether the client's certificate is no longer accepted.
@@ -107,21 +109,21 @@ extension Slot {
 
     /// Returns the next request, unless one is in flight. The owner must then respond to it.
     mutating func nextRequest() -> Request? {
-        guard !owesAnswer, let request = http.nextRequest() else { return nil }
-        owesAnswer = true
+        guard !awaitsResponse, let request = http.nextRequest() else { return nil }
+        awaitsResponse = true
         return request
     }
 
     /// Responds to the request in flight.
-    mutating func respond(_ response: Response, at moment: Moment) {
-        (owesAnswer, isLongPoll) = (false, false)
-        http.respond(response, at: moment)
+    mutating func respond(_ response: Response, at tickContext: TickContext) {
+        (awaitsResponse, isLongPoll) = (false, false)
+        http.respond(response, at: tickContext)
     }
 
     /// Ends the current stream.
-    mutating func endStream(_ last: [UInt8], at moment: Moment) {
-        (owesAnswer, isLongPoll) = (false, false)
-        http.endStream(last, at: moment)
+    mutating func endStream(_ last: [UInt8], at tickContext: TickContext) {
+        (awaitsResponse, isLongPoll) = (false, false)
+        http.endStream(last, at: tickContext)
     }
 
     /// Whether there is output and the socket is not blocked.
@@ -129,31 +131,31 @@ extension Slot {
 
     /// Writes the buffered output once. Returns the number of bytes written, or nil if the connection is
     /// broken.
-    mutating func write(at moment: Moment) -> Int? {
+    mutating func write(at tickContext: TickContext) -> Int? {
         let waiting = http.outputCount
         // Capturing the socket would borrow the slot and force a copy of `http`.
         let (number, encryption) = (socket.number, encryption)
         switch http.withOutput({ encryption?.send($0) ?? Descriptor.send($0, to: number) }) {
-        case .moved(let count):
+        case .transferred(let count):
             isBlocked = count < waiting
-            http.wrote(count, at: moment)
+            http.wrote(count, at: tickContext)
             return count
         case .blocked:
             isBlocked = true
             return 0
-        case .ended, .broken:
+        case .endOfStream, .broken:
             return nil
         }
     }
 
     /// Shuts down the sending side if that is due. Returns true if the connection should be closed.
-    mutating func finish(at moment: Moment) -> Bool {
+    mutating func finish(at tickContext: TickContext) -> Bool {
         if http.wantsShutdown {
             encryption?.finishSending()
             // Further input is discarded, so it need not be decrypted.
             encryption = nil
             socket.finishSending()
-            http.didShutdown(at: moment)
+            http.didShutdown(at: tickContext)
         }
         return http.shouldClose || (isWatched || isLongPoll) && http.peerHasEnded
     }
@@ -169,7 +171,7 @@ extension Slot {
     var deadline: Instant { http.deadline }
 
     /// The number of bytes received of an incomplete request body.
-    var arrivingBytes: Int { http.arrivingBytes }
+    var arrivingBytes: Int { http.partialBodyBytes }
 
     var isStreaming: Bool { http.isStreaming }
 
@@ -193,7 +195,7 @@ extension Slot {
     var peerHasEnded: Bool { http.peerHasEnded }
 
     /// Handles the connection's timeout if it has passed.
-    mutating func expire(at moment: Moment) {
-        if http.deadline <= moment.now { http.expire(at: moment) }
+    mutating func expire(at tickContext: TickContext) {
+        if http.deadline <= tickContext.now { http.expire(at: tickContext) }
     }
 }

@@ -12,8 +12,8 @@ struct Peer {
     /// The number of transfers in flight to this peer.
     var inFlight = 0
     /// Batches fail immediately until this time, because a connection attempt failed.
-    private(set) var restsUntil = Instant.zero
-    private var rest = Instant.Span.zero
+    private(set) var backoffUntil = Instant.zero
+    private var backoff = Instant.TimeAmount.zero
     private var queue: [Batch] = []
     /// The index of the first queued batch. Earlier entries have been dequeued.
     private var head = 0
@@ -42,27 +42,27 @@ struct Peer {
     }
 
     /// Records a connection failure. Each consecutive failure doubles the backoff.
-    mutating func becomeUnreachable(at now: Instant, _ limits: PeerTransport.Limits) {
+    mutating func markUnreachable(at now: Instant, _ limits: PeerTransport.Limits) {
         // Concurrent transfers fail together, so count only the first.
-        guard restsUntil <= now else { return }
-        rest = rest == .zero ? limits.retryAtLeast : min(rest + rest, limits.retryAtMost)
-        restsUntil = now + rest
-        route.turn()
+        guard backoffUntil <= now else { return }
+        backoff = backoff == .zero ? limits.minBackoff : min(backoff + backoff, limits.maxBackoff)
+        backoffUntil = now + backoff
+        route.rotate()
     }
 
     /// Updates the peer's resolved addresses.
-    mutating func locate(_ addresses: [String], of place: String) {
+    mutating func setAddresses(_ addresses: [String], of authority: String) {
         // Failures at the previous address do not apply to the new one.
-        if route.replace(with: addresses, of: place) { becomeReachable() }
+        if route.replace(with: addresses, of: authority) { markReachable() }
     }
 
     /// Switches to the next address, because a different node responded at the current one.
-    mutating func becomeMistaken() { route.turn() }
+    mutating func markMisdirected() { route.rotate() }
 
     /// Resets the backoff.
-    mutating func becomeReachable() {
-        rest = .zero
-        restsUntil = .zero
+    mutating func markReachable() {
+        backoff = .zero
+        backoffUntil = .zero
     }
 }
 
@@ -71,7 +71,7 @@ struct Route {
     /// The maximum number of addresses.
     static let limit = 8
 
-    private var place = ""
+    private var authority = ""
     private var addresses: [String] = []
     private var current = 0
 
@@ -81,26 +81,26 @@ struct Route {
     /// The address to connect to, or nil if it equals the URL's authority, which is cheaper for libcurl.
     var address: String? {
         if isPlanted(.transportLooksUp) { return nil }
-        guard isKnown, addresses[current] != place else { return nil }
+        guard isKnown, addresses[current] != authority else { return nil }
         return addresses[current]
     }
 
     /// Replaces the addresses, and keeps the current one if it is still listed. Returns true if it changed.
-    mutating func replace(with found: [String], of place: String) -> Bool {
+    mutating func replace(with found: [String], of authority: String) -> Bool {
         let used = isKnown ? addresses[current] : nil
-        self.place = place
+        self.authority = authority
         addresses = Array(found.prefix(Self.limit))
-        let kept = addresses.firstIndex { $0 == used }
-        current = kept ?? 0
-        return kept == nil
+        let retained = addresses.firstIndex { $0 == used }
+        current = retained ?? 0
+        return retained == nil
     }
 
     /// Switches to the next address after a failure.
-    mutating func turn() { if isKnown { current = (current + 1) % addresses.count } }
+    mutating func rotate() { if isKnown { current = (current + 1) % addresses.count } }
 }
 
 /// Detects a stalled transfer by sampling its progress.
-struct Motion {
+struct StallDetector {
     /// When progress was last observed.
     private var since: Instant
     private var last: Int64?
@@ -108,10 +108,10 @@ struct Motion {
     init(at now: Instant) { since = now }
 
     /// Records a sample of the progress counter. Returns true if it has not changed for `limit`.
-    mutating func hasStopped(_ look: Int64, for limit: Instant.Span, at now: Instant) -> Bool {
-        if isPlanted(.endsMovingBatch) { last = look }
-        if let last, last != look { since = now }
-        last = look
+    mutating func isStalled(_ progress: Int64, for limit: Instant.TimeAmount, at now: Instant) -> Bool {
+        if isPlanted(.endsMovingBatch) { last = progress }
+        if let last, last != progress { since = now }
+        last = progress
         return now - since >= limit
     }
 }
@@ -124,29 +124,31 @@ struct Fetch {
     /// The offset of the next range.
     var offset: UInt64
     /// The number of bytes that may still be downloaded.
-    var left: UInt64
+    var remaining: UInt64
     /// The size of the whole resource, once a response has reported it.
     var total: UInt64?
     /// The size of the next range. It is adjusted to about one second of the link's throughput, so that the
     /// owner sees steady progress and a broken connection loses little.
     private(set) var chunk: Int
-    private var askedAt = Instant.zero
+    private var requestedAt = Instant.zero
 
-    static let leastChunk = 64 * 1024
+    static let minChunk = 64 * 1024
 
-    init(id: UInt64, peer: NodeID, url: String, offset: UInt64, left: UInt64, limits: PeerTransport.Limits) {
+    init(
+        id: UInt64, peer: NodeID, url: String, offset: UInt64, remaining: UInt64, limits: PeerTransport.Limits
+    ) {
         (self.id, self.peer, self.url) = (id, peer, url)
-        (self.offset, self.left) = (offset, left)
+        (self.offset, self.remaining) = (offset, remaining)
         chunk = min(256 * 1024, limits.fetchChunk)
     }
 
-    mutating func ask(at now: Instant) { askedAt = now }
+    mutating func markRequested(at now: Instant) { requestedAt = now }
 
     /// Adjusts the range size after a range has arrived.
-    mutating func pace(at now: Instant, _ limits: PeerTransport.Limits) {
-        let took = now - askedAt
-        if took > .seconds(1) { chunk = max(chunk / 2, min(Self.leastChunk, limits.fetchChunk)) }
-        if took < .milliseconds(250) { chunk = min(chunk * 2, limits.fetchChunk) }
+    mutating func adjustChunkSize(at now: Instant, _ limits: PeerTransport.Limits) {
+        let elapsed = now - requestedAt
+        if elapsed > .seconds(1) { chunk = max(chunk / 2, min(Self.minChunk, limits.fetchChunk)) }
+        if elapsed < .milliseconds(250) { chunk = min(chunk * 2, limits.fetchChunk) }
     }
 
     /// Parses a `Content-Range` value such as `bytes 0-99/1000` (RFC 9110, section 14.4).

@@ -5,7 +5,7 @@ public import Primitives
 public enum PeerCommand: Sendable {
     /// Sets the addresses that `authority`, the `host:port` of a peer's URLs, resolves to. The transport does
     /// no DNS lookups, so the peer is unreachable until then.
-    case locate(peer: NodeID, place: String, addresses: [SocketAddress])
+    case setAddresses(peer: NodeID, authority: String, addresses: [SocketAddress])
     /// POSTs a batch of frames to a peer. It results in exactly one
     /// ``PeerReport/responded(peer:batch:status:body:)`` or
     /// ``PeerReport/failed(peer:batch:reason:reached:)``.
@@ -20,7 +20,7 @@ public enum PeerCommand: Sendable {
     /// Drops a peer's connections, queue, addresses and state. Its pending batches are reported as failed.
     case forget(NodeID)
     /// Replaces the header lines of all further requests.
-    case say(headers: [String])
+    case setHeaders(headers: [String])
     /// Stops the thread. Pending transfers are reported as failed.
     case stop
 }
@@ -28,7 +28,7 @@ public enum PeerCommand: Sendable {
 /// A result that a ``PeerTransport`` reports to its owner, on the transport's thread.
 public enum PeerReport: Sendable, Equatable {
     /// The peer responded, with any status.
-    case answered(peer: NodeID, batch: UInt64, status: Int, body: [UInt8])
+    case responded(peer: NodeID, batch: UInt64, status: Int, body: [UInt8])
     /// No response arrived. `reached` is false only if the peer certainly received no part of the request, so
     /// that a retry can't apply it twice.
     case failed(peer: NodeID, batch: UInt64, reason: String, reached: Bool)

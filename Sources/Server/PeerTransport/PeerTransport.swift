@@ -19,23 +19,23 @@ public final class PeerTransport: Sendable {
         /// The maximum number of bytes queued for one peer. Beyond it, the oldest batch fails.
         public var queuedBytesPerPeer = 32 * 1024 * 1024
         /// The timeout for connecting.
-        public var connectTimeout = Instant.Span.seconds(1)
+        public var connectTimeout = Instant.TimeAmount.seconds(1)
         /// How long a batch may be in flight without progress. After a network fault heals, this bounds how
         /// long connections in TCP's retransmission backoff block the peer.
-        public var sendTimeout = Instant.Span.seconds(2)
+        public var sendTimeout = Instant.TimeAmount.seconds(2)
         /// The maximum total time for a batch, even if it makes progress.
-        public var sendLimit = Instant.Span.seconds(60)
+        public var sendLimit = Instant.TimeAmount.seconds(60)
         /// The maximum size of the response to a batch, in bytes.
-        public var answer = 64 * 1024 * 1024
+        public var maxResponseBytes = 64 * 1024 * 1024
         /// The initial backoff after a connection failure, during which batches fail immediately. It doubles
         /// with each failure, up to ``maxBackoff``.
-        public var retryAtLeast = Instant.Span.milliseconds(20)
+        public var minBackoff = Instant.TimeAmount.milliseconds(20)
         /// The maximum backoff after a connection failure.
-        public var retryAtMost = Instant.Span.milliseconds(100)
+        public var maxBackoff = Instant.TimeAmount.milliseconds(100)
         /// The maximum size of one range of a fetch, and thus of one report, in bytes.
         public var fetchChunk = 4 * 1024 * 1024
         /// The timeout for one range of a fetch.
-        public var fetchTimeout = Instant.Span.seconds(30)
+        public var fetchTimeout = Instant.TimeAmount.seconds(30)
         /// The maximum number of concurrent fetches. Further ones fail.
         public var fetches = 4
 
@@ -44,7 +44,7 @@ public final class PeerTransport: Sendable {
     }
 
     private let commands: Mailbox<PeerCommand>
-    private let isStopping: Stop
+    private let isStopping: StopFlag
     private let thread: Mutex<OwnedThread?>
 
     /// Starts the thread.
@@ -58,7 +58,7 @@ public final class PeerTransport: Sendable {
         report: @escaping @Sendable (PeerReport) -> Void
     ) throws(SystemError) {
         commands = try Mailbox(capacity: limits.commands)
-        isStopping = Stop()
+        isStopping = StopFlag()
         let loop = try TransportLoop(
             limits: limits, headers: headers, files: files, commands: commands, stop: isStopping,
             report: report)
@@ -77,7 +77,7 @@ public final class PeerTransport: Sendable {
     /// commands are ignored.
     public func stop() {
         isStopping.flag.store(true, ordering: .releasing)
-        commands.bell.ring()
+        commands.wakeup.signal()
         thread.withLock { $0.take() }?.join()
     }
 
@@ -85,6 +85,6 @@ public final class PeerTransport: Sendable {
 }
 
 /// Signals the thread to stop even if its mailbox is full.
-final class Stop: Sendable {
+final class StopFlag: Sendable {
     let flag = Atomic<Bool>(false)
 }

@@ -13,13 +13,13 @@ struct TransportLoop: ~Copyable {
         case fetch(Fetch)
     }
 
-    private static let bellToken = UInt64.max
+    private static let wakeupToken = UInt64.max
     private static let contentType = ["Content-Type: application/x-parley-frames"]
-    private static let lost = "the peer's address is not known"
+    private static let unknownAddressReason = "the peer's address is not known"
 
     private let limits: PeerTransport.Limits
     private let commands: Mailbox<PeerCommand>
-    private let stop: Stop
+    private let stop: StopFlag
     private let report: @Sendable (PeerReport) -> Void
     private var poller: Poller
     private var multi: MultiHandle
@@ -27,23 +27,23 @@ struct TransportLoop: ~Copyable {
     /// The work in each of the multi handle's slots.
     private var work: [Work] = []
     /// The stall detector of each slot.
-    private var motions: [Motion] = []
+    private var stallDetectors: [StallDetector] = []
     /// When to check for stalled batches.
-    private var nextLook = Instant.never
+    private var nextStallCheck = Instant.never
     private var fetches = 0
     /// The fetches that are paused until the owner requests their next range.
-    private var resting: [UInt64: Fetch] = [:]
+    private var pausedFetches: [UInt64: Fetch] = [:]
     /// Whether each of libcurl's sockets is registered with the poller, indexed by descriptor.
     private var watched: [Bool] = []
     private var now = Instant.zero
 
     init(
         limits: PeerTransport.Limits, headers: [String], files: ClientFiles,
-        commands: Mailbox<PeerCommand>, stop: Stop,
+        commands: Mailbox<PeerCommand>, stop: StopFlag,
         report: @escaping @Sendable (PeerReport) -> Void
     ) throws(SystemError) {
         let poller = try Poller(batch: 128)
-        try poller.add(commands.bell.descriptor, token: Self.bellToken, for: .read)
+        try poller.add(commands.wakeup.descriptor, token: Self.wakeupToken, for: .read)
         self.limits = limits
         self.commands = commands
         self.stop = stop
@@ -62,10 +62,10 @@ struct TransportLoop: ~Copyable {
         var batch: [PeerCommand] = []
         var changes: [MultiHandle.SocketChange] = []
         while !stop.flag.load(ordering: .acquiring) {
-            poller.wait(until: min(multi.deadline, nextLook), into: &ready)
+            poller.wait(until: min(multi.deadline, nextStallCheck), into: &ready)
             now = Clock.now()
             for event in ready {
-                if event.token == Self.bellToken {
+                if event.token == Self.wakeupToken {
                     commands.drain(into: &batch)
                 } else {
                     multi.act(
@@ -75,7 +75,7 @@ struct TransportLoop: ~Copyable {
                 }
             }
             for command in batch {
-                guard obey(command) else {
+                guard perform(command) else {
                     stop.flag.store(true, ordering: .releasing)
                     break
                 }
@@ -84,7 +84,7 @@ struct TransportLoop: ~Copyable {
             // New transfers are due immediately, and starting them here saves an iteration.
             if multi.deadline <= now { multi.timeout(at: now) }
             while let finished = multi.takeFinished() { complete(finished) }
-            if nextLook <= now { endStopped() }
+            if nextStallCheck <= now { failStalledBatches() }
             multi.takeChanges(into: &changes)
             for change in changes { apply(change) }
         }
@@ -105,10 +105,10 @@ struct TransportLoop: ~Copyable {
     }
 
     /// Runs a command. Returns false for the stop command.
-    private mutating func obey(_ command: PeerCommand) -> Bool {
+    private mutating func perform(_ command: PeerCommand) -> Bool {
         switch command {
-        case .locate(let peer, let place, let addresses):
-            peers[peer, default: Peer()].locate(addresses.map(\.description), of: place)
+        case .setAddresses(let peer, let authority, let addresses):
+            peers[peer, default: Peer()].setAddresses(addresses.map(\.description), of: authority)
         case .send(let peer, let batch, let url, let body):
             send(Peer.Batch(number: batch, url: url, body: body), to: peer)
         case .fetch(let id, let peer, let url, let offset, let limit):
@@ -117,14 +117,14 @@ struct TransportLoop: ~Copyable {
                 break
             }
             fetches += 1
-            fetchNext(Fetch(id: id, peer: peer, url: url, offset: offset, left: limit, limits: limits))
+            fetchNext(Fetch(id: id, peer: peer, url: url, offset: offset, remaining: limit, limits: limits))
         case .continueFetch(let id):
-            if let fetch = resting.removeValue(forKey: id) { fetchNext(fetch) }
+            if let fetch = pausedFetches.removeValue(forKey: id) { fetchNext(fetch) }
         case .cancelFetch(let id):
             cancelFetch(id)
         case .forget(let peer):
             forget(peer)
-        case .say(let headers): multi.say(post: Self.contentType + headers, get: headers)
+        case .setHeaders(let headers): multi.setHeaders(post: Self.contentType + headers, get: headers)
         case .stop:
             return false
         }
@@ -132,8 +132,8 @@ struct TransportLoop: ~Copyable {
     }
 
     private mutating func complete(_ finished: MultiHandle.Finished) {
-        let ended = work[finished.place]
-        work[finished.place] = .none
+        let ended = work[finished.slot]
+        work[finished.slot] = .none
         switch ended {
         case .send(let peer, let batch): complete(finished, peer, batch)
         case .fetch(let fetch): complete(finished, fetch)
@@ -141,27 +141,27 @@ struct TransportLoop: ~Copyable {
         }
     }
 
-    private mutating func note(_ task: Work, at place: Int) {
-        while work.count <= place {
+    private mutating func assign(_ task: Work, at slot: Int) {
+        while work.count <= slot {
             work.append(.none)
-            motions.append(Motion(at: now))
+            stallDetectors.append(StallDetector(at: now))
         }
-        work[place] = task
-        motions[place] = Motion(at: now)
+        work[slot] = task
+        stallDetectors[slot] = StallDetector(at: now)
     }
 
-    private var lookInterval: Instant.Span {
-        Instant.Span(nanoseconds: limits.sendTimeout.nanoseconds / 8)
+    private var stallCheckInterval: Instant.TimeAmount {
+        Instant.TimeAmount(nanoseconds: limits.sendTimeout.nanoseconds / 8)
     }
 
     /// Fails the batches that have stalled. Slow batches continue as long as they make progress.
-    private mutating func endStopped() {
-        nextLook = .never
-        for place in work.indices {
-            guard case .send = work[place] else { continue }
-            nextLook = now + lookInterval
-            if motions[place].hasStopped(multi.motion(of: place), for: limits.sendTimeout, at: now) {
-                complete(multi.giveUp(place))
+    private mutating func failStalledBatches() {
+        nextStallCheck = .never
+        for slot in work.indices {
+            guard case .send = work[slot] else { continue }
+            nextStallCheck = now + stallCheckInterval
+            if stallDetectors[slot].isStalled(multi.progress(of: slot), for: limits.sendTimeout, at: now) {
+                complete(multi.failWithTimeout(slot))
             }
         }
     }
@@ -169,13 +169,13 @@ struct TransportLoop: ~Copyable {
     /// Reports all pending work as failed.
     private mutating func finish() {
         for peer in peers.keys.sorted() { forget(peer) }
-        for place in work.indices {
-            guard case .fetch(let fetch) = work[place] else { continue }
-            work[place] = .none
-            _ = multi.cancel(place)
+        for slot in work.indices {
+            guard case .fetch(let fetch) = work[slot] else { continue }
+            work[slot] = .none
+            _ = multi.cancel(slot)
             report(.fetchFailed(id: fetch.id, reason: "the transport was stopped"))
         }
-        for id in resting.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
+        for id in pausedFetches.keys { report(.fetchFailed(id: id, reason: "the transport was stopped")) }
         // Fail the commands that arrived after the last iteration.
         var rest: [PeerCommand] = []
         commands.drain(into: &rest)
@@ -184,7 +184,7 @@ struct TransportLoop: ~Copyable {
             case .send(let peer, let batch, _, _):
                 report(.failed(peer: peer, batch: batch, reason: "the transport was stopped", reached: false))
             case .fetch(let id, _, _, _, _): report(.fetchFailed(id: id, reason: "the transport was stopped"))
-            case .locate, .continueFetch, .cancelFetch, .forget, .say, .stop: break
+            case .setAddresses, .continueFetch, .cancelFetch, .forget, .setHeaders, .stop: break
             }
         }
     }
@@ -196,8 +196,8 @@ extension TransportLoop {
     private mutating func send(_ batch: Peer.Batch, to peer: NodeID) {
         var state = peers.removeValue(forKey: peer) ?? Peer()
         defer { peers[peer] = state }
-        guard state.route.isKnown else { return fail(batch, peer, Self.lost) }
-        guard state.restsUntil <= now else {
+        guard state.route.isKnown else { return fail(batch, peer, Self.unknownAddressReason) }
+        guard state.backoffUntil <= now else {
             return fail(batch, peer, "backing off after a failed connection to the peer")
         }
         guard state.inFlight >= limits.inFlightPerPeer else { return begin(batch, peer, &state) }
@@ -209,11 +209,11 @@ extension TransportLoop {
     }
 
     private mutating func begin(_ batch: Peer.Batch, _ peer: NodeID, _ state: inout Peer) {
-        let place = multi.post(
+        let slot = multi.post(
             batch.url, via: state.route.address, body: batch.body, timeout: limits.sendLimit,
-            responseLimit: limits.answer, at: now)
-        note(.send(peer, batch: batch.number), at: place)
-        nextLook = min(nextLook, now + lookInterval)
+            responseLimit: limits.maxResponseBytes, at: now)
+        assign(.send(peer, batch: batch.number), at: slot)
+        nextStallCheck = min(nextStallCheck, now + stallCheckInterval)
         state.inFlight += 1
     }
 
@@ -224,13 +224,13 @@ extension TransportLoop {
         state.inFlight -= 1
         switch finished.outcome {
         case .success(let status):
-            state.becomeReachable()
-            if status == 421 { state.becomeMistaken() }
-            report(.answered(peer: peer, batch: batch, status: status, body: finished.body))
+            state.markReachable()
+            if status == 421 { state.markMisdirected() }
+            report(.responded(peer: peer, batch: batch, status: status, body: finished.body))
         case .failure(let error):
             report(.failed(peer: peer, batch: batch, reason: error.reason, reached: error.reached))
             if error.reached && error.kind != .cannotConnect { break }
-            state.becomeUnreachable(at: now, limits)
+            state.markUnreachable(at: now, limits)
             while let waiting = state.dequeue() { fail(waiting, peer, error.reason) }
         }
         while state.inFlight < limits.inFlightPerPeer, let next = state.dequeue() {
@@ -244,10 +244,10 @@ extension TransportLoop {
 
     private mutating func forget(_ peer: NodeID) {
         guard var state = peers.removeValue(forKey: peer) else { return }
-        for place in work.indices {
-            guard case .send(peer, let batch) = work[place] else { continue }
-            work[place] = .none
-            let hasSent = multi.cancel(place)
+        for slot in work.indices {
+            guard case .send(peer, let batch) = work[slot] else { continue }
+            work[slot] = .none
+            let hasSent = multi.cancel(slot)
             report(.failed(peer: peer, batch: batch, reason: "the peer was removed", reached: hasSent))
         }
         while let waiting = state.dequeue() { fail(waiting, peer, "the peer was removed") }
@@ -259,61 +259,63 @@ extension TransportLoop {
 extension TransportLoop {
     private mutating func fetchNext(_ fetch: Fetch) {
         var fetch = fetch
-        fetch.ask(at: now)
-        let chunk = min(UInt64(fetch.chunk), fetch.left)
+        fetch.markRequested(at: now)
+        let chunk = min(UInt64(fetch.chunk), fetch.remaining)
         let (last, overflow) = fetch.offset.addingReportingOverflow(chunk - 1)
-        guard !overflow else { return end(fetch, "the offset is too large") }
-        guard let route = peers[fetch.peer]?.route, route.isKnown else { return end(fetch, Self.lost) }
-        let place = multi.get(
+        guard !overflow else { return failFetch(fetch, "the offset is too large") }
+        guard let route = peers[fetch.peer]?.route, route.isKnown else {
+            return failFetch(fetch, Self.unknownAddressReason)
+        }
+        let slot = multi.get(
             fetch.url, via: route.address, range: fetch.offset...last, timeout: limits.fetchTimeout,
             responseLimit: Int(chunk), at: now)
-        note(.fetch(fetch), at: place)
+        assign(.fetch(fetch), at: slot)
     }
 
     private mutating func complete(_ finished: MultiHandle.Finished, _ fetch: Fetch) {
         let status: Int
         switch finished.outcome {
         case .success(let code): status = code
-        case .failure(let error): return end(fetch, error.reason)
+        case .failure(let error): return failFetch(fetch, error.reason)
         }
         if status == 200 && fetch.offset == 0 && fetch.total == nil {
             // The server ignored the range and sent the whole resource, which fits into one range.
-            return endWell(fetch, finished.body)
+            return completeFetch(fetch, finished.body)
         }
-        guard status == 206 else { return end(fetch, "the peer returned status \(status)") }
+        guard status == 206 else { return failFetch(fetch, "the peer returned status \(status)") }
         guard let range = finished.contentRange.flatMap(Fetch.parse(contentRange:)),
             range.first == fetch.offset, range.last - range.first + 1 == UInt64(finished.body.count)
-        else { return end(fetch, "the peer returned a different range than was requested") }
+        else { return failFetch(fetch, "the peer returned a different range than was requested") }
         guard fetch.total == nil || fetch.total == range.total else {
-            return end(fetch, "the resource changed while it was fetched")
+            return failFetch(fetch, "the resource changed while it was fetched")
         }
         var next = fetch
-        next.pace(at: now, limits)
+        next.adjustChunkSize(at: now, limits)
         next.total = range.total
         next.offset = range.last + 1
-        next.left = fetch.left - UInt64(finished.body.count)
-        guard next.offset < range.total else { return endWell(fetch, finished.body) }
+        next.remaining = fetch.remaining - UInt64(finished.body.count)
+        guard next.offset < range.total else { return completeFetch(fetch, finished.body) }
         report(.fetched(id: fetch.id, offset: fetch.offset, bytes: finished.body, isLast: false))
-        guard next.left > 0 else { return end(next, "the resource is larger than the limit") }
-        resting[next.id] = next
+        guard next.remaining > 0 else { return failFetch(next, "the resource is larger than the limit") }
+        pausedFetches[next.id] = next
     }
 
-    private mutating func endWell(_ fetch: Fetch, _ bytes: [UInt8]) {
+    private mutating func completeFetch(_ fetch: Fetch, _ bytes: [UInt8]) {
         fetches -= 1
         report(.fetched(id: fetch.id, offset: fetch.offset, bytes: bytes, isLast: true))
     }
 
-    private mutating func end(_ fetch: Fetch, _ reason: String) {
+    private mutating func failFetch(_ fetch: Fetch, _ reason: String) {
         fetches -= 1
         report(.fetchFailed(id: fetch.id, reason: reason))
     }
 
     private mutating func cancelFetch(_ id: UInt64) {
-        if resting.removeValue(forKey: id) != nil { fetches -= 1 }
-        for place in work.indices {
-            guard case .fetch(let fetch) = work[place], fetch.id == id else { continue }
-            work[place] = .none
-            _ = multi.cancel(place)
+        if pausedFetches.removeValue(forKey: id) != nil { fetches -= 1 }
+        for slot in work.indices {
+            guard case .fetch(let fetch) = work[slot], fetch.id == id else { continue }
+            work[slot] = .none
+            _ = multi.cancel(slot)
             fetches -= 1
         }
     }

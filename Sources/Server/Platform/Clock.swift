@@ -15,7 +15,7 @@ public enum Clock {
 
     /// Returns the length of the next wait in nanoseconds, at most one second. Kernel timeouts exclude time
     /// in which the machine is suspended, so the clock must be rechecked regularly.
-    static func nap(until deadline: Instant) -> Int64 {
+    static func waitInterval(until deadline: Instant) -> Int64 {
         min(max(0, (deadline - now()).nanoseconds), 1_000_000_000)
     }
 
@@ -26,21 +26,21 @@ public enum Clock {
     public static func wallMicroseconds() -> Int64 { read(CLOCK_REALTIME) / 1_000 }
 
     /// Returns the CPU time that the calling thread has used.
-    public static func threadTime() -> Instant.Span {
-        Instant.Span(nanoseconds: parley_thread_cpu_time())
+    public static func threadTime() -> Instant.TimeAmount {
+        Instant.TimeAmount(nanoseconds: parley_thread_cpu_time())
     }
 
     /// Returns the kernel's bound on the wall clock's error, or nil if the clock is not synchronized
     /// (adjtimex(2)).
-    public static func errorBound() -> Instant.Span? {
+    public static func errorBound() -> Instant.TimeAmount? {
         let microseconds = parley_clock_error()
-        return microseconds < 0 ? nil : Instant.Span(nanoseconds: microseconds * 1_000)
+        return microseconds < 0 ? nil : Instant.TimeAmount(nanoseconds: microseconds * 1_000)
     }
 
     private static func read(_ clock: clockid_t) -> Int64 {
         var time = timespec()
-        let answer = clock_gettime(clock, &time)
-        precondition(answer == 0, "clock_gettime failed")
+        let result = clock_gettime(clock, &time)
+        precondition(result == 0, "clock_gettime failed")
         return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
     }
 }
@@ -50,8 +50,8 @@ public enum Entropy {
     /// Returns `count` random bytes.
     public static func bytes(_ count: Int) -> [UInt8] {
         [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
-            let answer = parley_random(buffer.baseAddress, count)
-            precondition(answer == 0, "could not get random bytes from the kernel")
+            let result = parley_random(buffer.baseAddress, count)
+            precondition(result == 0, "could not get random bytes from the kernel")
             filled = count
         }
     }
@@ -59,8 +59,8 @@ public enum Entropy {
     /// Returns 64 random bits.
     public static func seed() -> UInt64 {
         var seed: UInt64 = 0
-        let answer = parley_random(&seed, 8)
-        precondition(answer == 0, "could not get random bytes from the kernel")
+        let result = parley_random(&seed, 8)
+        precondition(result == 0, "could not get random bytes from the kernel")
         return seed
     }
 }

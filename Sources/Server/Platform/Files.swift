@@ -8,8 +8,8 @@ import Glibc
 public enum Files {
     /// Starts writeback of a file's dirty pages and waits for earlier writeback (sync_file_range). This
     /// leaves little work for the next sync, and does not write the file's metadata.
-    public static func push(_ number: CInt) throws(SystemError) {
-        try attempt("sync_file_range") { parley_push_file(number) }
+    public static func startWriteback(_ number: CInt) throws(SystemError) {
+        try systemCall("sync_file_range") { parley_push_file(number) }
     }
 
     /// How to open a file.
@@ -35,16 +35,16 @@ public enum Files {
 
     /// Opens a file. A new file gets mode 0600.
     public static func open(_ path: String, _ mode: Mode) throws(SystemError) -> Descriptor {
-        Descriptor(owning: try attempt("open") { Glibc.open(path, mode.flags | O_CLOEXEC, 0o600) })
+        Descriptor(owning: try systemCall("open") { Glibc.open(path, mode.flags | O_CLOEXEC, 0o600) })
     }
 
     /// Creates a directory and any missing parents with mode 0700.
-    public static func makeFolder(_ path: String) throws(SystemError) {
+    public static func createDirectory(_ path: String) throws(SystemError) {
         var partial = path.hasPrefix("/") ? "/" : ""
         for part in path.split(separator: "/") {
             partial += partial.isEmpty || partial == "/" ? String(part) : "/\(part)"
             do throws(SystemError) {
-                try attempt("mkdir") { mkdir(partial, 0o700) }
+                try systemCall("mkdir") { mkdir(partial, 0o700) }
             } catch {
                 guard error.code == EEXIST else { throw error }
             }
@@ -52,8 +52,8 @@ public enum Files {
     }
 
     /// Returns the sorted names in a directory, without `.` and `..`.
-    public static func list(_ folder: String) throws(SystemError) -> [String] {
-        guard let stream = opendir(folder) else { throw SystemError(code: errno, call: "opendir") }
+    public static func list(_ directory: String) throws(SystemError) -> [String] {
+        guard let stream = opendir(directory) else { throw SystemError(code: errno, call: "opendir") }
         defer { closedir(stream) }
         var names: [String] = []
         while true {
@@ -70,20 +70,20 @@ public enum Files {
 
     /// Renames a file, replacing any existing target. The change is durable once the directory is synced.
     public static func rename(_ old: String, to new: String) throws(SystemError) {
-        try attempt("rename") { Glibc.rename(old, new) }
+        try systemCall("rename") { Glibc.rename(old, new) }
     }
 
     /// Removes a file. The change is durable once the directory is synced.
     public static func remove(_ path: String) throws(SystemError) {
-        try attempt("unlink") { unlink(path) }
+        try systemCall("unlink") { unlink(path) }
     }
 
     /// Makes the creations, renames and removals in a directory durable.
-    public static func syncFolder(_ path: String) throws(SystemError) {
-        let folder = Descriptor(
-            owning: try attempt("open") { Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) })
-        let number = folder.number
-        try attempt("fsync") { fsync(number) }
+    public static func syncDirectory(_ path: String) throws(SystemError) {
+        let directory = Descriptor(
+            owning: try systemCall("open") { Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC) })
+        let number = directory.number
+        try systemCall("fsync") { fsync(number) }
     }
 }
 
@@ -92,7 +92,7 @@ extension Descriptor {
     public func size() throws(SystemError) -> Int64 {
         var status = stat()
         let number = number
-        try attempt("fstat") { fstat(number, &status) }
+        try systemCall("fstat") { fstat(number, &status) }
         return Int64(status.st_size)
     }
 
@@ -102,9 +102,9 @@ extension Descriptor {
         var done = 0
         let number = number
         while done < buffer.count {
-            let place = off_t(offset) + off_t(done)
-            let count = try attempt("pread") {
-                pread(number, buffer.baseAddress.map { $0 + done }, buffer.count - done, place)
+            let position = off_t(offset) + off_t(done)
+            let count = try systemCall("pread") {
+                pread(number, buffer.baseAddress.map { $0 + done }, buffer.count - done, position)
             }
             if count == 0 { break }
             done += count
@@ -134,9 +134,9 @@ extension Descriptor {
         var done = 0
         let number = number
         while done < buffer.count {
-            let place = off_t(offset) + off_t(done)
-            done += try attempt("pwrite") {
-                pwrite(number, buffer.baseAddress.map { $0 + done }, buffer.count - done, place)
+            let position = off_t(offset) + off_t(done)
+            done += try systemCall("pwrite") {
+                pwrite(number, buffer.baseAddress.map { $0 + done }, buffer.count - done, position)
             }
         }
     }
@@ -154,25 +154,25 @@ extension Descriptor {
     /// unknown.
     public func syncData() throws(SystemError) {
         let number = number
-        try attempt("fdatasync") { fdatasync(number) }
+        try systemCall("fdatasync") { fdatasync(number) }
     }
 
     /// Makes the contents and metadata durable (fsync). Do not retry after a failure.
     public func sync() throws(SystemError) {
         let number = number
-        try attempt("fsync") { fsync(number) }
+        try systemCall("fsync") { fsync(number) }
     }
 
     /// Truncates or extends the file to a size in bytes.
     public func resize(to size: Int64) throws(SystemError) {
         let number = number
-        try attempt("ftruncate") { ftruncate(number, off_t(size)) }
+        try systemCall("ftruncate") { ftruncate(number, off_t(size)) }
     }
 
     /// Preallocates disk space (fallocate).
     public func allocate(from offset: Int64, count: Int64) throws(SystemError) {
         let number = number
-        try attempt("fallocate") { parley_allocate(number, offset, count) }
+        try systemCall("fallocate") { parley_allocate(number, offset, count) }
     }
 
     /// Takes an exclusive lock that is held until the file is closed. Returns false if another process holds
@@ -180,7 +180,7 @@ extension Descriptor {
     public func lock() throws(SystemError) -> Bool {
         let number = number
         do throws(SystemError) {
-            try attempt("flock") { flock(number, LOCK_EX | LOCK_NB) }
+            try systemCall("flock") { flock(number, LOCK_EX | LOCK_NB) }
             return true
         } catch {
             guard error.code == EWOULDBLOCK else { throw error }

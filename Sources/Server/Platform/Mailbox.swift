@@ -4,36 +4,36 @@ public import Primitives
 import Synchronization
 
 /// An `eventfd`. Any thread may signal it, and one thread waits for it, with or without a poller.
-public struct Bell: ~Copyable, Sendable {
+public struct EventFD: ~Copyable, Sendable {
     /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while the event is signalled.
     public let descriptor: Descriptor
 
     /// Creates an unsignalled event.
     public init() throws(SystemError) {
         let flags = Int32(EFD_NONBLOCK | EFD_CLOEXEC)
-        descriptor = Descriptor(owning: try attempt("eventfd") { eventfd(0, flags) })
+        descriptor = Descriptor(owning: try systemCall("eventfd") { eventfd(0, flags) })
     }
 
     /// Makes the descriptor readable until ``reset()`` is called.
-    public func ring() {
+    public func signal() {
         // The write fails only if the counter is at 2^64 - 2, and then the event is already signalled.
         _ = eventfd_write(descriptor.number, 1)
     }
 
     /// Makes the descriptor unreadable.
-    public func silence() {
-        var rung: eventfd_t = 0
-        _ = eventfd_read(descriptor.number, &rung)
+    public func reset() {
+        var value: eventfd_t = 0
+        _ = eventfd_read(descriptor.number, &value)
     }
 
     /// Waits without a poller until the event is signalled or the deadline passes. A POSIX signal may end the
     /// wait early.
     public func wait(until deadline: Instant) {
-        var answer: Int32
+        var result: Int32
         repeat {
-            let timeout = deadline == .never ? -1 : Clock.nap(until: deadline)
-            answer = parley_wait_readable(descriptor.number, timeout)
-        } while answer == 0 && Clock.now() < deadline
+            let timeout = deadline == .never ? -1 : Clock.waitInterval(until: deadline)
+            result = parley_wait_readable(descriptor.number, timeout)
+        } while result == 0 && Clock.now() < deadline
     }
 }
 
@@ -43,7 +43,7 @@ public struct Bell: ~Copyable, Sendable {
 /// consumer is busy. Elements stay queued until they are drained, and are dropped with the mailbox.
 public final class Mailbox<Element: Sendable>: Sendable {
     /// Signalled while there may be elements to drain.
-    public let bell: Bell
+    public let wakeup: EventFD
     /// The maximum number of queued elements.
     public let capacity: Int
     private let elements = Mutex<[Element]>([])
@@ -52,7 +52,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
     public init(capacity: Int) throws(SystemError) {
         precondition(capacity > 0, "a mailbox's capacity must be positive")
         self.capacity = capacity
-        bell = try Bell()
+        wakeup = try EventFD()
     }
 
     /// Enqueues an element. Returns false if the mailbox is full, which the sender must handle.
@@ -62,7 +62,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
             elements.append(element)
             return (true, elements.count == 1)
         }
-        if wasEmpty { bell.ring() }
+        if wasEmpty { wakeup.signal() }
         return accepted
     }
 
@@ -75,7 +75,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
             elements.append(contentsOf: batch.prefix(accepted))
             return (accepted, wasEmpty)
         }
-        if wasEmpty && accepted > 0 { bell.ring() }
+        if wasEmpty && accepted > 0 { wakeup.signal() }
         return accepted
     }
 
@@ -86,7 +86,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
     public func drain(into batch: inout [Element]) {
         precondition(batch.isEmpty, "the batch's storage becomes the queue's, so it must be empty")
         // Reset before the swap. Resetting afterwards could lose the wake-up for a newly posted element.
-        bell.silence()
+        wakeup.reset()
         elements.withLock { swap(&$0, &batch) }
     }
 
@@ -94,7 +94,7 @@ public final class Mailbox<Element: Sendable>: Sendable {
     public func wait(until deadline: Instant, into batch: inout [Element]) {
         drain(into: &batch)
         while batch.isEmpty {
-            bell.wait(until: deadline)
+            wakeup.wait(until: deadline)
             drain(into: &batch)
             if batch.isEmpty && deadline != .never && Clock.now() >= deadline { return }
         }

@@ -20,7 +20,7 @@ public enum Memory {
     /// A container usually sees its own cgroup as the root, and the listed path does not exist there, so the
     /// root is always checked.
     static func limit(inGroups groups: String, read: (String) -> String?) -> Int? {
-        var least: Int?
+        var lowest: Int?
         for line in groups.split(separator: "\n") {
             let parts = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
             guard parts.count == 3 else { continue }
@@ -39,13 +39,13 @@ public enum Memory {
                 for file in files {
                     guard let limit = read("\(root)\(path == "/" ? "" : path)/\(file)").flatMap(parse)
                     else { continue }
-                    least = min(least ?? limit, limit)
+                    lowest = min(lowest ?? limit, limit)
                 }
                 guard let slash = path.lastIndex(of: "/") else { break }
                 path = path[..<slash]
             }
         }
-        return least
+        return lowest
     }
 
     /// Parses the limit in a cgroup file. An unlimited cgroup has "max", or a number larger than any memory.
@@ -100,7 +100,7 @@ public enum Memory {
 }
 
 /// The free and total space of a file system.
-public struct FileSystemRoom: Sendable, Equatable {
+public struct FileSystemSpace: Sendable, Equatable {
     /// The bytes available to this process.
     public var free: Int
     /// The total size, in bytes.
@@ -112,9 +112,9 @@ public struct FileSystemRoom: Sendable, Equatable {
     }
 
     /// Queries the file system that contains a directory (`statvfs`). Returns nil on failure.
-    public init?(of folder: String) {
+    public init?(of directory: String) {
         var (available, total) = (Int64(0), Int64(0))
-        guard parley_disk_room(folder, &available, &total) == 0 else { return nil }
+        guard parley_disk_room(directory, &available, &total) == 0 else { return nil }
         self.init(free: Int(available), total: Int(total))
     }
 }

@@ -60,7 +60,7 @@ public struct Poller: ~Copyable, Sendable {
 
     /// Creates an empty poller that reports at most `batch` descriptors per wait.
     public init(batch: Int = 512) throws(SystemError) {
-        epoll = Descriptor(owning: try attempt("epoll_create1") { epoll_create1(Int32(EPOLL_CLOEXEC)) })
+        epoll = Descriptor(owning: try systemCall("epoll_create1") { epoll_create1(Int32(EPOLL_CLOEXEC)) })
         events = [epoll_event](repeating: epoll_event(), count: batch)
     }
 
@@ -121,14 +121,14 @@ public struct Poller: ~Copyable, Sendable {
         let epoll = epoll.number
         var count: Int32
         repeat {
-            let timeout = deadline == .never ? -1 : Clock.nap(until: deadline)
+            let timeout = deadline == .never ? -1 : Clock.waitInterval(until: deadline)
             count = events.withUnsafeMutableBufferPointer { events in
                 parley_epoll_wait(epoll, events.baseAddress, Int32(events.count), timeout)
             }
         } while count == 0 && Clock.now() < deadline
         let code = count < 0 ? errno : 0
         precondition(count >= 0 || code == EINTR, "epoll_wait: errno \(code) is a bug in this program")
-        for place in 0..<max(0, Int(count)) { ready.append(Ready(events[place])) }
+        for index in 0..<max(0, Int(count)) { ready.append(Ready(events[index])) }
     }
 
     private func control(
@@ -137,6 +137,6 @@ public struct Poller: ~Copyable, Sendable {
         var event = epoll_event()
         event.events = interest.events
         event.data.u64 = token
-        try attempt("epoll_ctl") { epoll_ctl(epoll.number, operation, number, &event) }
+        try systemCall("epoll_ctl") { epoll_ctl(epoll.number, operation, number, &event) }
     }
 }

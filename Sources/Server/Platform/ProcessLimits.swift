@@ -8,14 +8,14 @@ public enum ProcessLimits {
     ///
     /// Login shells and containers often start with a soft limit of 1,024, and expect the process to raise it
     /// (getrlimit(2)).
-    public static func allowDescriptors(_ wanted: Int) -> Int {
+    public static func raiseDescriptorLimit(_ wanted: Int) -> Int {
         if isPlanted(.keepsFewDescriptors) { return wanted }
         let kind = __rlimit_resource_t(RLIMIT_NOFILE.rawValue)
         var limit = rlimit()
         guard getrlimit(kind, &limit) == 0 else { return 1024 }
-        let present = Int(clamping: limit.rlim_cur)
-        guard present < wanted else { return present }
+        let current = Int(clamping: limit.rlim_cur)
+        guard current < wanted else { return current }
         limit.rlim_cur = min(rlim_t(wanted), limit.rlim_max)
-        return setrlimit(kind, &limit) == 0 ? Int(clamping: limit.rlim_cur) : present
+        return setrlimit(kind, &limit) == 0 ? Int(clamping: limit.rlim_cur) : current
     }
 }

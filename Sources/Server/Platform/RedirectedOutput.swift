@@ -29,9 +29,9 @@ public struct RedirectedOutput: Sendable {
         guard !isAtPath(old) else { return }
         // Without O_NONBLOCK, a pipe in the file's place would block until it has a reader.
         let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
-        let file = Descriptor(owning: try attempt("open") { Glibc.open(path, flags, old.st_mode & 0o666) })
+        let file = Descriptor(owning: try systemCall("open") { Glibc.open(path, flags, old.st_mode & 0o666) })
         let number = file.number
-        try attempt("dup2") { dup2(number, descriptor) }
+        try systemCall("dup2") { dup2(number, descriptor) }
         // After `>file 2>&1`, standard output would keep the rotated file's space in use.
         var output = stat()
         if fstat(STDOUT_FILENO, &output) == 0, (output.st_dev, output.st_ino) == (old.st_dev, old.st_ino) {

@@ -36,7 +36,7 @@ public struct SignalSource: ~Copyable, Sendable {
     public init(_ signals: [Signal] = [.terminate, .interrupt]) throws(SystemError) {
         let numbers = signals.map(\.number)
         descriptor = Descriptor(
-            owning: try attempt("signalfd") { parley_signal_descriptor(numbers, Int32(numbers.count)) })
+            owning: try systemCall("signalfd") { parley_signal_descriptor(numbers, Int32(numbers.count)) })
     }
 
     /// Takes the next pending signal, if there is one.

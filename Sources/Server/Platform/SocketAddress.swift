@@ -28,7 +28,7 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
     /// `host:port`, with brackets around an IPv6 host.
     public var description: String { family == AF_INET6 ? "[\(host)]:\(port)" : "\(host):\(port)" }
 
-    func withUnsafeSockaddr<Answer>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Answer) -> Answer {
+    func withUnsafeSockaddr<Value>(_ body: (UnsafePointer<sockaddr>, socklen_t) -> Value) -> Value {
         withUnsafePointer(to: storage) { storage in
             storage.withMemoryRebound(to: sockaddr.self, capacity: 1) { body($0, length) }
         }
@@ -44,7 +44,7 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
         let number = socket.number
-        try attempt("getsockname") {
+        try systemCall("getsockname") {
             withUnsafeMutablePointer(to: &storage) { storage in
                 storage.withMemoryRebound(to: sockaddr.self, capacity: 1) { getsockname(number, $0, &length) }
             }
@@ -57,10 +57,10 @@ public struct SocketAddress: Sendable, CustomStringConvertible {
         var storage = sockaddr_storage()
         var length = socklen_t(MemoryLayout<sockaddr_storage>.size)
         let number = socket.number
-        let answer = withUnsafeMutablePointer(to: &storage) { storage in
+        let result = withUnsafeMutablePointer(to: &storage) { storage in
             storage.withMemoryRebound(to: sockaddr.self, capacity: 1) { getpeername(number, $0, &length) }
         }
-        guard answer == 0 else { return nil }
+        guard result == 0 else { return nil }
         self.init(storage: storage, length: length)
     }
 
@@ -118,7 +118,7 @@ public enum ListenError: Error, Sendable, CustomStringConvertible {
     /// Another socket is listening on the address.
     case addressInUse(String)
     /// A system call failed for another reason.
-    case refused(String, SystemError)
+    case failed(String, SystemError)
 
     /// A one-line message for the operator.
     public var description: String {
@@ -127,7 +127,7 @@ public enum ListenError: Error, Sendable, CustomStringConvertible {
         case .unknownHost(let host, let reason): "cannot resolve \"\(host)\": \(reason)"
         case .addressInUse(let address):
             "cannot listen on \(address): the address is in use by another process"
-        case .refused(let address, let error): "cannot listen on \(address): \(error)"
+        case .failed(let address, let error): "cannot listen on \(address): \(error)"
         }
     }
 }

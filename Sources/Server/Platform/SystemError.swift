@@ -28,12 +28,12 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
 /// Traps on `EBADF` and `EFAULT`, which mean that this program has lost track of a descriptor or buffer.
 /// Continuing could write to the wrong file.
 @discardableResult
-public func attempt<Answer: SignedInteger>(
-    _ call: StaticString, _ body: () -> Answer
-) throws(SystemError) -> Answer {
+public func systemCall<Value: SignedInteger>(
+    _ call: StaticString, _ body: () -> Value
+) throws(SystemError) -> Value {
     while true {
-        let answer = body()
-        if answer >= 0 { return answer }
+        let result = body()
+        if result >= 0 { return result }
         let code = errno  // Read before anything else can overwrite it.
         if code == EINTR { continue }
         precondition(code != EBADF && code != EFAULT, "\(call): errno \(code) is a bug in this program")

@@ -24,7 +24,7 @@ public struct TCPListener: ~Copyable, Sendable {
                 listening = try Self.listen(candidate, backlog: backlog)
                 break
             } catch {
-                failure = error.code == EADDRINUSE ? .addressInUse(text) : .refused(text, error)
+                failure = error.code == EADDRINUSE ? .addressInUse(text) : .failed(text, error)
                 // Try the next address only if this one's family or address is unavailable on this machine.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
@@ -33,26 +33,26 @@ public struct TCPListener: ~Copyable, Sendable {
         do throws(SystemError) {
             address = try SocketAddress(boundTo: socket)
         } catch {
-            throw .refused(text, error)
+            throw .failed(text, error)
         }
         descriptor = socket
     }
 
     private static func listen(_ address: SocketAddress, backlog: Int32) throws(SystemError) -> Descriptor {
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-        let socket = Descriptor(owning: try attempt("socket") { Glibc.socket(address.family, kind, 0) })
+        let socket = Descriptor(owning: try systemCall("socket") { Glibc.socket(address.family, kind, 0) })
         let number = socket.number
         try setOption(number, SOL_SOCKET, SO_REUSEADDR, 1)
         if address.family == AF_INET6 { try setOption(number, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
-        try attempt("bind") { address.withUnsafeSockaddr { Glibc.bind(number, $0, $1) } }
-        try attempt("listen") { Glibc.listen(number, backlog) }
+        try systemCall("bind") { address.withUnsafeSockaddr { Glibc.bind(number, $0, $1) } }
+        try systemCall("listen") { Glibc.listen(number, backlog) }
         return socket
     }
 
     /// Drops new SYN packets, so that the listener can be closed without resetting any client. Handshakes in
     /// progress complete and must still be accepted. Other clients retransmit after a second, and are refused
     /// if the listener is closed by then.
-    public func dropNewcomers() {
+    public func dropNewConnections() {
         // If socket filters are not permitted, the few clients that connect just before the close are reset.
         _ = parley_drop_newcomers(descriptor.number)
     }
@@ -62,9 +62,9 @@ public struct TCPListener: ~Copyable, Sendable {
         /// A non-blocking connection with Nagle's algorithm disabled.
         case connection(Descriptor)
         /// No connection is pending.
-        case nobody
+        case wouldBlock
         /// The connection was aborted before it was accepted. The next one may succeed.
-        case lost
+        case aborted
         /// The process or the system is out of descriptors or memory. The connection is still pending.
         case exhausted(SystemError)
     }
@@ -73,29 +73,29 @@ public struct TCPListener: ~Copyable, Sendable {
     public func accept() -> Accepted {
         do throws(SystemError) {
             let listener = descriptor.number
-            let socket = Descriptor(owning: try attempt("accept4") { parley_accept(listener) })
+            let socket = Descriptor(owning: try systemCall("accept4") { parley_accept(listener) })
             // This fails only if the client has already disconnected, which the first read will report.
             try? setOption(socket.number, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
             return .connection(socket)
         } catch {
             switch error.code {
-            case EAGAIN: return .nobody
+            case EAGAIN: return .wouldBlock
             case EMFILE, ENFILE, ENOBUFS, ENOMEM: return .exhausted(error)
             // accept(2) reports pending network errors of the new socket. Treat them like EAGAIN and retry.
-            default: return .lost
+            default: return .aborted
             }
         }
     }
 }
 
 /// The result of a non-blocking read or write.
-public enum Transfer: Sendable, Equatable {
+public enum IOResult: Sendable, Equatable {
     /// This many bytes were transferred, at least one.
-    case moved(Int)
+    case transferred(Int)
     /// The call would block. The poller reports when to retry.
     case blocked
     /// The peer has closed its side. Only reads return this.
-    case ended
+    case endOfStream
     /// The connection failed with this `errno` value.
     case broken(Int32)
 }
@@ -108,38 +108,39 @@ extension Descriptor {
         }
         do throws(SystemError) {
             let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
-            let socket = Descriptor(owning: try attempt("socket") { Glibc.socket(address.family, kind, 0) })
+            let socket = Descriptor(
+                owning: try systemCall("socket") { Glibc.socket(address.family, kind, 0) })
             let number = socket.number
-            try attempt("connect") { address.withUnsafeSockaddr { Glibc.connect(number, $0, $1) } }
+            try systemCall("connect") { address.withUnsafeSockaddr { Glibc.connect(number, $0, $1) } }
             try setOption(number, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
-            try attempt("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
+            try systemCall("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
             return socket
         } catch {
-            throw .refused(text, error)
+            throw .failed(text, error)
         }
     }
 
     /// Reads the available bytes without blocking. The buffer must not be empty.
-    public func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
+    public func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
         Self.receive(into: buffer, from: number)
     }
 
     /// Like ``receive(into:)``, for a raw descriptor that is owned elsewhere.
-    public static func receive(into buffer: UnsafeMutableRawBufferPointer, from number: Int32) -> Transfer {
+    public static func receive(into buffer: UnsafeMutableRawBufferPointer, from number: Int32) -> IOResult {
         let count = recv(number, buffer.baseAddress, buffer.count, Int32(MSG_DONTWAIT))
-        if count > 0 { return .moved(count) }
-        return count == 0 ? .ended : Self.failure(errno)
+        if count > 0 { return .transferred(count) }
+        return count == 0 ? .endOfStream : Self.failure(errno)
     }
 
     /// Writes as many bytes as the socket accepts, without blocking or raising SIGPIPE. The buffer must not
     /// be empty.
-    public func send(_ buffer: UnsafeRawBufferPointer) -> Transfer { Self.send(buffer, to: number) }
+    public func send(_ buffer: UnsafeRawBufferPointer) -> IOResult { Self.send(buffer, to: number) }
 
     /// Like ``send(_:)``, for a raw descriptor whose owner is being mutated and can't be borrowed.
-    public static func send(_ buffer: UnsafeRawBufferPointer, to number: Int32) -> Transfer {
+    public static func send(_ buffer: UnsafeRawBufferPointer, to number: Int32) -> IOResult {
         let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
         let count = Glibc.send(number, buffer.baseAddress, buffer.count, flags)
-        return count >= 0 ? .moved(count) : failure(errno)
+        return count >= 0 ? .transferred(count) : failure(errno)
     }
 
     /// Peeks at the next byte. Nil if none has arrived or the stream has ended.
@@ -178,30 +179,30 @@ extension Descriptor {
     /// which would otherwise be retransmitted for about 15 minutes (tcp(7), TCP_USER_TIMEOUT, which
     /// SO_KEEPALIVE also honours). Nil disables keepalive and restores the kernel's default timeout. It has
     /// no effect on a broken connection.
-    public func expectLife(within patience: Instant.Span?) {
-        let milliseconds = Int32(clamping: patience?.milliseconds ?? 0)
+    public func setKeepalive(timeout: Instant.TimeAmount?) {
+        let milliseconds = Int32(clamping: timeout?.milliseconds ?? 0)
         try? setOption(number, Int32(IPPROTO_TCP), TCP_USER_TIMEOUT, milliseconds)
-        if patience != nil {
+        if timeout != nil {
             let seconds = Int32(clamping: Self.probeInterval.milliseconds / 1000)
             try? setOption(number, Int32(IPPROTO_TCP), TCP_KEEPIDLE, seconds)
             try? setOption(number, Int32(IPPROTO_TCP), TCP_KEEPINTVL, 1)
         }
-        try? setOption(number, SOL_SOCKET, SO_KEEPALIVE, patience == nil ? 0 : 1)
+        try? setOption(number, SOL_SOCKET, SO_KEEPALIVE, timeout == nil ? 0 : 1)
     }
 
     /// How long a connection with keepalive may be idle before it is probed.
-    public static var probeInterval: Instant.Span { .seconds(5) }
+    public static var probeInterval: Instant.TimeAmount { .seconds(5) }
 
     /// The time since the last data or acknowledgement from the peer's host, whether or not its process is
     /// reading. Zero if the kernel does not report it.
-    public var silence: Instant.Span {
+    public var silence: Instant.TimeAmount {
         var info = tcp_info()
         var size = socklen_t(MemoryLayout<tcp_info>.size)
         guard getsockopt(number, Int32(IPPROTO_TCP), TCP_INFO, &info, &size) == 0 else { return .zero }
         return .milliseconds(Int(min(info.tcpi_last_data_recv, info.tcpi_last_ack_recv)))
     }
 
-    private static func failure(_ code: Int32) -> Transfer {
+    private static func failure(_ code: Int32) -> IOResult {
         switch code {
         // Treat EINTR like EAGAIN. Polling is level-triggered, so the next iteration retries.
         case EAGAIN, EINTR: return .blocked
@@ -213,7 +214,7 @@ extension Descriptor {
 
 func setOption(_ socket: Int32, _ level: Int32, _ name: Int32, _ value: Int32) throws(SystemError) {
     var value = value
-    try attempt("setsockopt") {
+    try systemCall("setsockopt") {
         setsockopt(socket, level, name, &value, socklen_t(MemoryLayout<Int32>.size))
     }
 }

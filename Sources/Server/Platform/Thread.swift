@@ -67,6 +67,6 @@ public enum CurrentThread {
 
     /// Lowers the priority of this thread only, to a nice value from 1 to 19.
     public static func lowerPriority(to nice: Int32 = 10) throws(SystemError) {
-        try attempt("setpriority") { parley_set_nice(nice) }
+        try systemCall("setpriority") { parley_set_nice(nice) }
     }
 }

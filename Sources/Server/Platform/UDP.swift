@@ -19,7 +19,7 @@ public struct UDPSocket: ~Copyable, Sendable {
                 bound = try Self.bind(candidate, buffer: buffer)
                 break
             } catch {
-                failure = error.code == EADDRINUSE ? .addressInUse(text) : .refused(text, error)
+                failure = error.code == EADDRINUSE ? .addressInUse(text) : .failed(text, error)
                 // Try the next address only if this one's family or address is unavailable on this machine.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
@@ -28,19 +28,19 @@ public struct UDPSocket: ~Copyable, Sendable {
         do throws(SystemError) {
             address = try SocketAddress(boundTo: socket)
         } catch {
-            throw .refused(text, error)
+            throw .failed(text, error)
         }
         descriptor = socket
     }
 
     private static func bind(_ address: SocketAddress, buffer: Int32) throws(SystemError) -> Descriptor {
         let kind = Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
-        let socket = Descriptor(owning: try attempt("socket") { Glibc.socket(address.family, kind, 0) })
+        let socket = Descriptor(owning: try systemCall("socket") { Glibc.socket(address.family, kind, 0) })
         let number = socket.number
         if address.family == AF_INET6 { try setOption(number, Int32(IPPROTO_IPV6), IPV6_V6ONLY, 0) }
         try setOption(number, SOL_SOCKET, SO_SNDBUF, buffer)
         try setOption(number, SOL_SOCKET, SO_RCVBUF, buffer)
-        try attempt("bind") { address.withUnsafeSockaddr { Glibc.bind(number, $0, $1) } }
+        try systemCall("bind") { address.withUnsafeSockaddr { Glibc.bind(number, $0, $1) } }
         return socket
     }
 

@@ -6,7 +6,7 @@ import Glibc
 /// A reusable batch of datagrams to send in order.
 public struct OutgoingDatagrams: Sendable {
     /// The maximum number of datagrams per system call.
-    private static let most = 64
+    private static let batchSize = 64
 
     private var bytes: [UInt8] = []
     private var lengths: [UInt32] = []
@@ -36,9 +36,9 @@ public struct OutgoingDatagrams: Sendable {
 
     /// Sends the datagrams, and returns how many the kernel accepted.
     fileprivate func send(on socket: Int32) -> Int {
-        var (first, offset, taken, refusals) = (0, 0, 0, 0)
+        var (first, offset, accepted, failures) = (0, 0, 0, 0)
         while first < count {
-            let most = Int32(min(Self.most, count - first))
+            let batchSize = Int32(min(Self.batchSize, count - first))
             let sent = bytes.withUnsafeBufferPointer { bytes in
                 lengths.withUnsafeBufferPointer { lengths in
                     receivers.withUnsafeBufferPointer { receivers in
@@ -49,7 +49,7 @@ public struct OutgoingDatagrams: Sendable {
                             else { return 0 }
                             return parley_send_datagrams(
                                 socket, bytes + offset, lengths + first, receivers + first,
-                                receiverLengths + first, most)
+                                receiverLengths + first, batchSize)
                         }
                     }
                 }
@@ -58,57 +58,58 @@ public struct OutgoingDatagrams: Sendable {
                 // If the socket buffer is full, the remaining datagrams would fail too.
                 if errno == EAGAIN || errno == ENOBUFS || sent == 0 { break }
                 // Retry once, because the kernel may report an earlier datagram's error on this call.
-                refusals += 1
-                if refusals == 1, errno == ECONNREFUSED || errno == EINTR { continue }
+                failures += 1
+                if failures == 1, errno == ECONNREFUSED || errno == EINTR { continue }
             }
             let passed = max(1, Int(sent))
-            refusals = 0
-            taken += max(0, Int(sent))
-            for place in first..<first + passed { offset += Int(lengths[place]) }
+            failures = 0
+            accepted += max(0, Int(sent))
+            for index in first..<first + passed { offset += Int(lengths[index]) }
             first += passed
         }
-        return taken
+        return accepted
     }
 }
 
 /// A reusable batch of received datagrams.
 public struct IncomingDatagrams: Sendable {
-    private static let most = 64
+    private static let batchSize = 64
 
-    private let room: Int
+    private let maxDatagramBytes: Int
     private var bytes: [UInt8]
-    private var lengths = [UInt32](repeating: 0, count: most)
+    private var lengths = [UInt32](repeating: 0, count: batchSize)
     /// The number of datagrams in the batch.
     public private(set) var count = 0
 
     /// Creates a batch for datagrams of up to the given size.
-    public init(room: Int) {
-        self.room = room
-        bytes = [UInt8](repeating: 0, count: room * Self.most)
+    public init(maxDatagramBytes: Int) {
+        self.maxDatagramBytes = maxDatagramBytes
+        bytes = [UInt8](repeating: 0, count: maxDatagramBytes * Self.batchSize)
     }
 
     /// Whether the batch is full, in which case more datagrams may be pending.
-    public var isFull: Bool { count == Self.most }
+    public var isFull: Bool { count == Self.batchSize }
 
     /// The bytes of a datagram, truncated to the maximum size. Keeping the slice forces the next receive to
     /// copy the whole buffer.
-    public subscript(place: Int) -> ArraySlice<UInt8> {
-        precondition(place < count, "the batch has only \(count) datagrams")
-        let start = place * room
-        return bytes[start..<start + min(room, Int(lengths[place]))]
+    public subscript(index: Int) -> ArraySlice<UInt8> {
+        precondition(index < count, "the batch has only \(count) datagrams")
+        let start = index * maxDatagramBytes
+        return bytes[start..<start + min(maxDatagramBytes, Int(lengths[index]))]
     }
 
     fileprivate mutating func receive(on socket: Int32) {
-        let (room, most) = (room, Int32(Self.most))
+        let (maxDatagramBytes, batchSize) = (maxDatagramBytes, Int32(Self.batchSize))
         count = 0
         for _ in 0..<4 {
-            let came = bytes.withUnsafeMutableBufferPointer { bytes in
+            let received = bytes.withUnsafeMutableBufferPointer { bytes in
                 lengths.withUnsafeMutableBufferPointer { lengths in
-                    parley_receive_datagrams(socket, bytes.baseAddress, room, most, lengths.baseAddress)
+                    parley_receive_datagrams(
+                        socket, bytes.baseAddress, maxDatagramBytes, batchSize, lengths.baseAddress)
                 }
             }
-            if came >= 0 {
-                count = Int(came)
+            if received >= 0 {
+                count = Int(received)
                 return
             }
             guard errno == ECONNREFUSED || errno == EINTR else { return }
@@ -133,10 +134,10 @@ extension UDPSocket {
 extension OutgoingDatagrams {
     /// Converts IPv4 destinations to IPv4-mapped IPv6 addresses.
     fileprivate mutating func mapToIPv6() {
-        for place in receivers.indices where receivers[place].ss_family == sa_family_t(AF_INET) {
-            let address = SocketAddress(storage: receivers[place], length: receiverLengths[place])
+        for index in receivers.indices where receivers[index].ss_family == sa_family_t(AF_INET) {
+            let address = SocketAddress(storage: receivers[index], length: receiverLengths[index])
                 .mappedToIPv6
-            (receivers[place], receiverLengths[place]) = (address.storage, address.length)
+            (receivers[index], receiverLengths[index]) = (address.storage, address.length)
         }
     }
 }

@@ -15,7 +15,7 @@ public struct KeyPair: Sendable, Equatable {
 /// A minimal certificate authority, for deployments that have none.
 public struct CertificateAuthority {
     /// The subject of a certificate.
-    public enum Holder: Sendable, Equatable {
+    public enum Subject: Sendable, Equatable {
         /// A node that is reached at these host names and addresses.
         case node(name: String, hosts: [String])
         /// A user.
@@ -23,7 +23,7 @@ public struct CertificateAuthority {
     }
 
     /// The authority's own certificate and key.
-    public let own: KeyPair
+    public let keyPair: KeyPair
     private let certificate: Certificate
     private let key: PrivateKey
 
@@ -35,49 +35,49 @@ public struct CertificateAuthority {
         try certificate.add(NID_key_usage, "critical,keyCertSign,cRLSign", issuer: certificate)
         try certificate.add(NID_subject_key_identifier, "hash", issuer: certificate)
         try certificate.sign(by: certificate, key)
-        own = KeyPair(certificate: try certificate.pem(), key: try key.pem())
+        keyPair = KeyPair(certificate: try certificate.pem(), key: try key.pem())
         (self.certificate, self.key) = (certificate, key)
     }
 
     /// Loads an existing authority.
-    public init(_ own: KeyPair) throws(TLSError) {
-        certificate = try PEM(own.certificate, source: "the authority's certificate").certificates()[0]
-        key = try PEM(own.key, source: "the authority's key").privateKey()
+    public init(_ keyPair: KeyPair) throws(TLSError) {
+        certificate = try PEM(keyPair.certificate, source: "the authority's certificate").certificates()[0]
+        key = try PEM(keyPair.key, source: "the authority's key").privateKey()
         guard key.belongs(to: certificate) else {
             throw TLSError(line: "the authority's key does not belong to its certificate")
         }
-        self.own = own
+        self.keyPair = keyPair
     }
 
     /// When the authority's own certificate expires.
     public var expiry: WallTime { certificate.notAfter }
 
     /// Issues a certificate with a new key. It expires no later than the authority.
-    public func makeKeyPair(for holder: Holder, days: Int) throws(TLSError) -> KeyPair {
+    public func makeKeyPair(for subject: Subject, days: Int) throws(TLSError) -> KeyPair {
         let key = try PrivateKey()
         let names: [(String, String)] =
-            switch holder {
+            switch subject {
             case .node(let name, _): [("OU", ClientCertificate.nodeUnit), ("CN", name)]
             case .client(let name): [("CN", name)]
             }
-        let made = try Certificate(for: key, names, days: days)
-        try made.add(NID_basic_constraints, "critical,CA:FALSE", issuer: certificate)
-        try made.add(NID_key_usage, "critical,digitalSignature", issuer: certificate)
-        switch holder {
+        let issued = try Certificate(for: key, names, days: days)
+        try issued.add(NID_basic_constraints, "critical,CA:FALSE", issuer: certificate)
+        try issued.add(NID_key_usage, "critical,digitalSignature", issuer: certificate)
+        switch subject {
         case .node(_, let hosts):
-            try made.add(NID_ext_key_usage, "serverAuth,clientAuth", issuer: certificate)
+            try issued.add(NID_ext_key_usage, "serverAuth,clientAuth", issuer: certificate)
             let names = hosts.map { (Self.isAddress($0) ? "IP:" : "DNS:") + $0 }
-            try made.add(NID_subject_alt_name, names.joined(separator: ","), issuer: certificate)
-        case .client: try made.add(NID_ext_key_usage, "clientAuth", issuer: certificate)
+            try issued.add(NID_subject_alt_name, names.joined(separator: ","), issuer: certificate)
+        case .client: try issued.add(NID_ext_key_usage, "clientAuth", issuer: certificate)
         }
-        try made.add(NID_authority_key_identifier, "keyid", issuer: certificate)
-        if made.notAfter > expiry,
-            X509_set1_notAfter(made.pointer, X509_get0_notAfter(certificate.pointer)) != 1
+        try issued.add(NID_authority_key_identifier, "keyid", issuer: certificate)
+        if issued.notAfter > expiry,
+            X509_set1_notAfter(issued.pointer, X509_get0_notAfter(certificate.pointer)) != 1
         {
             throw TLSError("cannot create a certificate")
         }
-        try made.sign(by: certificate, self.key)
-        return KeyPair(certificate: try made.pem(), key: try key.pem())
+        try issued.sign(by: certificate, self.key)
+        return KeyPair(certificate: try issued.pem(), key: try key.pem())
     }
 
     /// Returns whether a string is valid as a host name or IP address in a certificate.
@@ -109,7 +109,7 @@ extension PrivateKey {
     }
 
     fileprivate func pem() throws(TLSError) -> [UInt8] {
-        try written { PEM_write_bio_PrivateKey($0, pointer, nil, nil, 0, nil, nil) }
+        try captureOutput { PEM_write_bio_PrivateKey($0, pointer, nil, nil, 0, nil, nil) }
     }
 }
 
@@ -130,13 +130,13 @@ extension Certificate {
             else { throw TLSError("\"\(name.value)\" is not a valid name for a certificate") }
         }
         // Backdate the certificate by an hour to allow for clock skew.
-        let isMade =
+        let succeeded =
             X509_set_version(pointer, 2) == 1
             && ASN1_INTEGER_set_uint64(X509_get_serialNumber(pointer), number) == 1
             && X509_gmtime_adj(X509_getm_notBefore(pointer), -3_600) != nil
             && X509_time_adj_ex(X509_getm_notAfter(pointer), Int32(clamping: days), 0, nil) != nil
             && X509_set_pubkey(pointer, key.pointer) == 1
-        guard isMade else { throw TLSError("cannot create a certificate") }
+        guard succeeded else { throw TLSError("cannot create a certificate") }
     }
 
     fileprivate func add(_ kind: Int32, _ value: String, issuer: Certificate) throws(TLSError) {
@@ -157,11 +157,13 @@ extension Certificate {
         else { throw TLSError("cannot sign a certificate") }
     }
 
-    fileprivate func pem() throws(TLSError) -> [UInt8] { try written { PEM_write_bio_X509($0, pointer) } }
+    fileprivate func pem() throws(TLSError) -> [UInt8] {
+        try captureOutput { PEM_write_bio_X509($0, pointer) }
+    }
 }
 
 /// Returns the bytes that `write` writes to a memory BIO.
-private func written(_ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
+private func captureOutput(_ write: (OpaquePointer) -> Int32) throws(TLSError) -> [UInt8] {
     guard let file = BIO_new(BIO_s_mem()), write(file) == 1 else {
         throw TLSError("cannot write a certificate")
     }

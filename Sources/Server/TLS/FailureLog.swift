@@ -3,7 +3,7 @@ import Primitives
 /// Rate-limits log lines about TLS failures to one per minute for each distinct line, and 20 per minute in
 /// total.
 struct FailureLog {
-    private static let window = Instant.Span.seconds(60)
+    private static let window = Instant.TimeAmount.seconds(60)
     private static let maxLines = 20
 
     private let write: @Sendable (String) -> Void

@@ -23,7 +23,7 @@ struct OpenCertificates {
         var policy: TrustPolicy
     }
 
-    private static let interval = Instant.Span.milliseconds(500)
+    private static let interval = Instant.TimeAmount.milliseconds(500)
     /// Limits how long new handshakes wait after a reload.
     private static let batchSize = 64
 

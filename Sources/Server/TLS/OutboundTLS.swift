@@ -7,7 +7,7 @@ import Synchronization
 /// same rules as clients. libcurl still checks the host name.
 public final class OutboundTLS: Sendable {
     private enum Source {
-        case node(ServerSecrets)
+        case node(TLSCredentials)
         case files(Files)
     }
 
@@ -59,7 +59,7 @@ public final class OutboundTLS: Sendable {
     private let source: Mutex<Source>
 
     /// Uses a node's validated certificate and authorities.
-    public init(_ secrets: ServerSecrets) {
+    public init(_ secrets: TLSCredentials) {
         (hasAuthorities, hasIdentity) = (secrets.context.policy.nodes != nil, true)
         source = Mutex(.node(secrets))
     }

@@ -12,22 +12,22 @@ struct RecordSocket {
     /// Set after the handshake, unless the client was asked for a certificate and sent none.
     var accepted: AcceptedChain?
     /// The bytes that were read from the socket before OpenSSL requested them.
-    private var fetched: [UInt8] = []
+    private var readAhead: [UInt8] = []
 
-    var hasFetched: Bool { !fetched.isEmpty }
+    var hasReadAhead: Bool { !readAhead.isEmpty }
 
     /// Reads ahead from the socket. An end of stream is reported by the next read.
     mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) {
-        guard case .moved(let count) = Descriptor.receive(into: buffer, from: socket) else { return }
-        fetched.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
+        guard case .transferred(let count) = Descriptor.receive(into: buffer, from: socket) else { return }
+        readAhead.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
     }
 
-    private mutating func read(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
-        guard hasFetched else { return Descriptor.receive(into: buffer, from: socket) }
-        let count = min(buffer.count, fetched.count)
-        fetched.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
-        fetched.removeFirst(count)
-        return .moved(count)
+    private mutating func read(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+        guard hasReadAhead else { return Descriptor.receive(into: buffer, from: socket) }
+        let count = min(buffer.count, readAhead.count)
+        readAhead.withUnsafeBytes { buffer.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<count])) }
+        readAhead.removeFirst(count)
+        return .transferred(count)
     }
 }
 
@@ -48,12 +48,12 @@ extension RecordSocket {
         BIO_meth_set_read(method) { bio, bytes, count in
             let buffer = UnsafeMutableRawBufferPointer(start: bytes, count: Int(count))
             let transfer = RecordSocket.of(bio).pointee.read(into: buffer)
-            return RecordSocket.tell(transfer, to: bio, BIO_FLAGS_READ)
+            return RecordSocket.bioResult(transfer, to: bio, BIO_FLAGS_READ)
         }
         BIO_meth_set_write(method) { bio, bytes, count in
             let buffer = UnsafeRawBufferPointer(start: bytes, count: Int(count))
             let transfer = Descriptor.send(buffer, to: RecordSocket.of(bio).pointee.socket)
-            return RecordSocket.tell(transfer, to: bio, BIO_FLAGS_WRITE)
+            return RecordSocket.bioResult(transfer, to: bio, BIO_FLAGS_WRITE)
         }
         BIO_meth_set_ctrl(method) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }
         return method
@@ -64,11 +64,11 @@ extension RecordSocket {
     }
 
     /// Converts an I/O result to the conventions of BIO_read(3) and BIO_should_retry(3).
-    private static func tell(_ transfer: Transfer, to bio: OpaquePointer?, _ direction: Int32) -> Int32 {
+    private static func bioResult(_ transfer: IOResult, to bio: OpaquePointer?, _ direction: Int32) -> Int32 {
         BIO_clear_flags(bio, BIO_FLAGS_READ | BIO_FLAGS_WRITE | BIO_FLAGS_SHOULD_RETRY)
         switch transfer {
-        case .moved(let count): return Int32(count)
-        case .ended: return 0
+        case .transferred(let count): return Int32(count)
+        case .endOfStream: return 0
         case .broken: return -1
         case .blocked:
             BIO_set_flags(bio, direction | BIO_FLAGS_SHOULD_RETRY)

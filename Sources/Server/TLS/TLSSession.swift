@@ -11,7 +11,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
     private let pointer: OpaquePointer
     private let records: UnsafeMutablePointer<RecordSocket>
 
-    init?(_ context: Context) {
+    init?(_ context: TLSContext) {
         guard let pointer = SSL_new(context.pointer) else { return nil }
         let records = UnsafeMutablePointer<RecordSocket>.allocate(capacity: 1)
         guard let bio = RecordSocket.makeBIO(records) else {
@@ -27,10 +27,10 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
     }
 
     /// The number of sessions that keep their buffers.
-    fileprivate static let keepers = Atomic<Int>(0)
+    fileprivate static let sessionsKeepingBuffers = Atomic<Int>(0)
 
     deinit {
-        if records.pointee.keepsBuffers { Self.keepers.subtract(1, ordering: .relaxed) }
+        if records.pointee.keepsBuffers { Self.sessionsKeepingBuffers.subtract(1, ordering: .relaxed) }
         SSL_free(pointer)
         records.deinitialize(count: 1).deallocate()
     }
@@ -57,11 +57,11 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
     }
 
     /// Advances the handshake as far as possible without blocking.
-    func shakeHands() -> Progress {
+    func continueHandshake() -> Progress {
         ERR_clear_error()
-        let answer = SSL_accept(pointer)
-        guard answer != 1 else { return .done }
-        switch SSL_get_error(pointer, answer) {
+        let result = SSL_accept(pointer)
+        guard result != 1 else { return .done }
+        switch SSL_get_error(pointer, result) {
         case SSL_ERROR_WANT_READ: return .wantsRead
         case SSL_ERROR_WANT_WRITE: return .wantsWrite
         default:
@@ -117,20 +117,20 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
 extension TLSSession.Reference {
     /// Decrypts the available data into a buffer of at least three records (48 KiB). All bytes read from the
     /// socket are consumed, except for a partial record, whose remainder the poller will report.
-    public func receive(into buffer: UnsafeMutableRawBufferPointer) -> Transfer {
-        precondition(buffer.count >= 3 * Self.longestRecord)
-        if !records.pointee.keepsBuffers { noteRead() }
+    public func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
+        precondition(buffer.count >= 3 * Self.maxRecordBytes)
+        if !records.pointee.keepsBuffers { recordRead() }
         var total = 0
         repeat {
             // Without read-ahead, each record takes two system calls. After the first record, read only the
             // buffered data and the rest of its last record, which is sure to fit.
             SSL_set_read_ahead(pointer, total == 0 ? 1 : 0)
-            let answer = SSL_read(
+            let result = SSL_read(
                 pointer, buffer.baseAddress.map { $0 + total }, Int32(clamping: buffer.count - total))
-            guard answer > 0 else { return total > 0 ? .moved(total) : failure(answer) }
-            total += Int(answer)
-        } while SSL_has_pending(pointer) == 1 || records.pointee.hasFetched
-        return .moved(total)
+            guard result > 0 else { return total > 0 ? .transferred(total) : failure(result) }
+            total += Int(result)
+        } while SSL_has_pending(pointer) == 1 || records.pointee.hasReadAhead
+        return .transferred(total)
     }
 
     /// Reads up to 2 KiB from the socket for a ``receive(into:)`` that must follow. Decrypting for many
@@ -141,12 +141,14 @@ extension TLSSession.Reference {
 
     /// Allocating buffers for each record is expensive, so up to 256 busy connections keep theirs, at 33 KiB
     /// each.
-    private func noteRead() {
+    private func recordRead() {
         records.pointee.reads += 1
-        guard records.pointee.reads % 256 == 0, TLSSession.keepers.load(ordering: .relaxed) < 256 else {
+        guard records.pointee.reads % 256 == 0,
+            TLSSession.sessionsKeepingBuffers.load(ordering: .relaxed) < 256
+        else {
             return
         }
-        TLSSession.keepers.add(1, ordering: .relaxed)
+        TLSSession.sessionsKeepingBuffers.add(1, ordering: .relaxed)
         records.pointee.keepsBuffers = true
         parley_tls_keep_buffers(pointer)
     }
@@ -157,21 +159,21 @@ extension TLSSession.Reference {
     /// Whether the client has sent close_notify.
     public var hasEnded: Bool { SSL_get_shutdown(pointer) & SSL_RECEIVED_SHUTDOWN != 0 }
 
-    private static let longestRecord = 16 * 1024
+    private static let maxRecordBytes = 16 * 1024
 
     /// Writes as much as the socket accepts. The remainder must be passed again, optionally followed by more
     /// data.
-    public func send(_ buffer: UnsafeRawBufferPointer) -> Transfer {
+    public func send(_ buffer: UnsafeRawBufferPointer) -> IOResult {
         var total = 0
         while total < buffer.count {
-            let answer = SSL_write(
+            let result = SSL_write(
                 pointer, buffer.baseAddress.map { $0 + total }, Int32(clamping: buffer.count - total))
-            guard answer > 0 else {
-                return total > 0 ? .moved(total) : failure(answer)
+            guard result > 0 else {
+                return total > 0 ? .transferred(total) : failure(result)
             }
-            total += Int(answer)
+            total += Int(result)
         }
-        return .moved(total)
+        return .transferred(total)
     }
 
     /// Sends close_notify, if the socket accepts it without blocking.
@@ -183,11 +185,11 @@ extension TLSSession.Reference {
     /// Classifies a failed read or write. Clearing the thread's error queue before each record would be too
     /// slow, so it may hold other connections' errors and is cleared here. A real failure is still
     /// distinguishable from a would-block or a clean close.
-    private func failure(_ answer: Int32) -> Transfer {
+    private func failure(_ result: Int32) -> IOResult {
         ERR_clear_error()
-        return switch SSL_get_error(pointer, answer) {
+        return switch SSL_get_error(pointer, result) {
         case SSL_ERROR_WANT_READ, SSL_ERROR_WANT_WRITE: .blocked
-        case SSL_ERROR_ZERO_RETURN: .ended
+        case SSL_ERROR_ZERO_RETURN: .endOfStream
         default: .broken(0)
         }
     }

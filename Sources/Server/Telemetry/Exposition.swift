@@ -56,8 +56,8 @@ extension Metrics {
         _ family: FamilyRecord, _ series: Series, _ bounds: [Double], into text: inout ExpositionText
     ) {
         var total: UInt64 = 0
-        for (place, bound) in bounds.enumerated() {
-            total &+= buckets[series.firstBucket + place]
+        for (index, bound) in bounds.enumerated() {
+            total &+= buckets[series.firstBucket + index]
             text.sample(
                 family, "_bucket", series.labels, bucket: text.bound(bound), value: String(total))
         }

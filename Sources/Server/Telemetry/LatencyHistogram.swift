@@ -28,7 +28,7 @@ public struct LatencyHistogram: Sendable, Equatable {
 
     /// Adds all values that `other` has recorded.
     public mutating func merge(_ other: LatencyHistogram) {
-        for place in buckets.indices { buckets[place] += other.buckets[place] }
+        for index in buckets.indices { buckets[index] += other.buckets[index] }
         count += other.count
         let (total, overflow) = sum.addingReportingOverflow(other.sum)
         sum = overflow ? .max : total
@@ -42,9 +42,9 @@ public struct LatencyHistogram: Sendable, Equatable {
         // Subtract an epsilon, so that floating-point error does not turn 0.07 of 100 into rank 8.
         let rank = Swift.max(1, UInt64((fraction * Double(count) * (1 - 1e-12)).rounded(.up)))
         var seen: UInt64 = 0
-        for place in buckets.indices where buckets[place] > 0 {
-            seen += buckets[place]
-            if seen >= rank { return Swift.min(LatencyHistogram.upperBound(of: place), max) }
+        for index in buckets.indices where buckets[index] > 0 {
+            seen += buckets[index]
+            if seen >= rank { return Swift.min(LatencyHistogram.upperBound(of: index), max) }
         }
         return max
     }

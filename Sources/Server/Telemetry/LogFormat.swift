@@ -20,17 +20,17 @@ public enum LogFormat: String, Sendable, CaseIterable {
         let pairs = metadata.sorted { $0.key < $1.key }.map { (key: $0.key, value: $0.value.description) }
         switch self {
         case .text:
-            var text = "\(time.rfc3339) \(level.rawValue) \(node.isEmpty ? "-" : bare(node)) "
+            var text = "\(time.rfc3339) \(level.rawValue) \(node.isEmpty ? "-" : quotedIfNeeded(node)) "
             text += escaped(message, quotes: false)
-            for pair in pairs { text += " \(bare(pair.key))=\(bare(pair.value))" }
+            for pair in pairs { text += " \(quotedIfNeeded(pair.key))=\(quotedIfNeeded(pair.value))" }
             return text
         case .json:
             var text = "{\"time\":\"\(time.rfc3339)\",\"level\":\"\(level.rawValue)\""
             if !node.isEmpty { text += ",\"node\":\"\(escaped(node, quotes: true))\"" }
             text += ",\"message\":\"\(escaped(message, quotes: true))\""
             for pair in pairs {
-                let taken = ["time", "level", "node", "message"].contains(pair.key)
-                text += ",\"\(taken ? "meta_" : "")\(escaped(pair.key, quotes: true))\""
+                let isReserved = ["time", "level", "node", "message"].contains(pair.key)
+                text += ",\"\(isReserved ? "meta_" : "")\(escaped(pair.key, quotes: true))\""
                 text += ":\"\(escaped(pair.value, quotes: true))\""
             }
             return text + "}"
@@ -39,7 +39,7 @@ public enum LogFormat: String, Sendable, CaseIterable {
 }
 
 /// Returns `text` unchanged, or quoted if necessary.
-private func bare(_ text: String) -> String {
+private func quotedIfNeeded(_ text: String) -> String {
     let plain =
         !text.isEmpty && text.utf8.allSatisfy { $0 > 32 && $0 != 34 && $0 != 61 && $0 != 92 && $0 != 127 }
     return plain ? text : "\"\(escaped(text, quotes: true))\""

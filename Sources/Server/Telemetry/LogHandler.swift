@@ -53,8 +53,8 @@ public final class LogSink: Sendable {
     }
 
     /// Waits up to `timeout` for all lines to be written, and returns whether they were.
-    public func flush(within patience: Instant.Span) -> Bool {
-        let end = Clock.now() + patience
+    public func flush(within timeout: Instant.TimeAmount) -> Bool {
+        let end = Clock.now() + timeout
         while queue.pending.load(ordering: .acquiring) > 0 {
             guard Clock.now() < end else { return false }
             usleep(500)
@@ -131,7 +131,7 @@ public struct LineLogHandler: LogHandler {
     public func log(event: LogEvent) {
         var all = metadata
         if let provided = metadataProvider?.get() { all.merge(provided) { _, new in new } }
-        if let own = event.metadata { all.merge(own) { _, new in new } }
+        if let eventMetadata = event.metadata { all.merge(eventMetadata) { _, new in new } }
         if let error = event.error { all["error"] = .string("\(error)") }
         let dropped = sink.dropped
         if dropped > 0 { all["dropped_lines"] = .string("\(dropped)") }

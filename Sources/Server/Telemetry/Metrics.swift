@@ -19,7 +19,7 @@ public struct Metrics: Sendable {
         let bounds: Int
     }
     /// The series that share a name and differ in their labels. Registered by ``family(_:_:help:labels:)``.
-    public struct Family: Sendable, Hashable { let place: Int }
+    public struct Family: Sendable, Hashable { let index: Int }
 
     /// The type of a metric family.
     public enum Kind: Sendable, Equatable {
@@ -52,7 +52,7 @@ public struct Metrics: Sendable {
         var labelNames: [String]
         var series: [Series] = []
         /// Maps label values to an index in `series`. It is never iterated, so its order does not matter.
-        var places: [[String]: Int] = [:]
+        var indexByLabels: [[String]: Int] = [:]
         /// The index into `allBounds`, for histograms.
         var firstBound = 0
     }
@@ -97,27 +97,27 @@ public struct Metrics: Sendable {
             allBounds.append(contentsOf: bounds)
         }
         families.append(record)
-        return Family(place: families.count - 1)
+        return Family(index: families.count - 1)
     }
 
     /// Returns the counter of `family` with these label values, creating it if necessary.
     public mutating func counter(in family: Family, _ labels: [String] = []) -> Counter {
         precondition(
-            families[family.place].kind == .counter, "\(families[family.place].name) holds no counters")
+            families[family.index].kind == .counter, "\(families[family.index].name) holds no counters")
         return Counter(slot: series(in: family, labels).slot)
     }
 
     /// Returns the gauge of `family` with these label values, creating it if necessary.
     public mutating func gauge(in family: Family, _ labels: [String] = []) -> Gauge {
-        let kind = families[family.place].kind
-        precondition(kind == .gauge || kind == .total, "\(families[family.place].name) holds no gauges")
+        let kind = families[family.index].kind
+        precondition(kind == .gauge || kind == .total, "\(families[family.index].name) holds no gauges")
         return Gauge(slot: series(in: family, labels).slot)
     }
 
     /// Returns the histogram of `family` with these label values, creating it if necessary.
     public mutating func histogram(in family: Family, _ labels: [String] = []) -> Histogram {
-        guard case .histogram(let bounds) = families[family.place].kind else {
-            preconditionFailure("\(families[family.place].name) holds no histograms")
+        guard case .histogram(let bounds) = families[family.index].kind else {
+            preconditionFailure("\(families[family.index].name) holds no histograms")
         }
         let series = series(in: family, labels)
         return Histogram(slot: series.slot, firstBucket: series.firstBucket, bounds: bounds.count)
@@ -185,20 +185,20 @@ public struct Metrics: Sendable {
     ]
 
     private mutating func series(in family: Family, _ labels: [String]) -> Series {
-        let record = families[family.place]
+        let record = families[family.index]
         precondition(
             labels.count == record.labelNames.count,
             "\(record.name) has \(record.labelNames.count) labels, not \(labels.count)")
-        if let place = record.places[labels] { return record.series[place] }
+        if let index = record.indexByLabels[labels] { return record.series[index] }
         var labels = labels
         if record.series.count >= Metrics.seriesLimit - 1 && !labels.isEmpty {
             labels = labels.map { _ in "other" }
-            if let place = record.places[labels] { return record.series[place] }
+            if let index = record.indexByLabels[labels] { return record.series[index] }
         }
-        let made = makeSeries(of: record, labels)
-        families[family.place].places[labels] = record.series.count
-        families[family.place].series.append(made)
-        return made
+        let created = makeSeries(of: record, labels)
+        families[family.index].indexByLabels[labels] = record.series.count
+        families[family.index].series.append(created)
+        return created
     }
 
     private mutating func makeSeries(of record: FamilyRecord, _ labels: [String]) -> Series {

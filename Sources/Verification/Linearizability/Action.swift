@@ -4,9 +4,9 @@ extension HistoryOperation {
     /// A client's request: one of the store's operations, or a register-style compare-and-swap put.
     public enum Action: Sendable, Equatable {
         /// Reads a key.
-        case get([UInt8], Freshness = .linearizable)
+        case get([UInt8], Consistency = .linearizable)
         /// Reads all keys of a selection.
-        case list(KeySelection, Freshness = .linearizable)
+        case list(KeySelection, Consistency = .linearizable)
         /// Writes a value.
         case put([UInt8], value: [UInt8], if: Condition? = nil)
         /// Deletes a key. An absent key is no error unless `mustExist`; nothing changes then.
@@ -31,9 +31,9 @@ extension HistoryOperation {
         }
 
         /// The consistency level of a read. Writes always see the latest state.
-        var freshness: Freshness {
+        var consistency: Consistency {
             switch self {
-            case .get(_, let freshness), .list(_, let freshness): freshness
+            case .get(_, let consistency), .list(_, let consistency): consistency
             case .put, .delete, .deleteRange, .increment, .batch, .transaction: .linearizable
             }
         }
@@ -52,7 +52,7 @@ extension HistoryOperation {
     }
 
     /// The consistency level of a read.
-    public enum Freshness: Sendable, Equatable {
+    public enum Consistency: Sendable, Equatable {
         /// The read sees every write that completed before it began.
         case linearizable
         /// The read may see an earlier state.

@@ -40,41 +40,41 @@ public func checkLinearizability(
     _ history: History, scope: SearchScope = .keys, budget: Int = defaultSearchBudget,
     shortening: Int = defaultShortening
 ) -> Verdict {
-    BlackBox(history, scope: scope, budget: budget).verdict(shortening: shortening)
+    BlackBoxChecker(history, scope: scope, budget: budget).verdict(shortening: shortening)
 }
 
 /// Runs both checkers and returns their verdicts and whether they agree.
 ///
 /// Together they decide whether a store could have returned these responses at these times with these
 /// revisions; see ``CombinedVerdict/verdict``.
-public func judge(
+public func checkHistory(
     _ history: History, scope: SearchScope = .keys, budget: Int = defaultSearchBudget,
     shortening: Int = defaultShortening
-) -> Judgement {
+) -> CombinedVerdict {
     let revisions = checkRevisions(history, budget: budget, shortening: shortening)
     let search = checkLinearizability(history, scope: scope, budget: budget, shortening: shortening)
-    let agreement: Judgement.Agreement =
+    let agreement: CombinedVerdict.Agreement =
         switch (revisions, search) {
         case (.linearizable, .linearizable), (.violation, .violation), (.undecided, .undecided): .agreed
         case (.undecided, _), (_, .undecided): .oneUndecided
         case (.violation, .linearizable): .revisionsAlone
         case (.linearizable, .violation): .contradiction
         }
-    var judgement = Judgement(revisions: revisions, search: search, agreement: agreement)
-    guard case .undecided(.noRevisions) = revisions, !search.isViolation else { return judgement }
+    var verdicts = CombinedVerdict(revisions: revisions, search: search, agreement: agreement)
+    guard case .undecided(.noRevisions) = revisions, !search.isViolation else { return verdicts }
     // Without revisions or stale and historical reads, a search over all keys is conclusive.
     let isPlain = history.operations.allSatisfy { operation in
         if case .transaction = operation.action { return false }
-        return !operation.tellsRevisions
-            && !(operation.isAnswered && operation.action.freshness != .linearizable)
+        return !operation.mentionsRevisions
+            && !(operation.hasResponse && operation.action.consistency != .linearizable)
     }
     if !isPlain {
-        judgement.remainder = RevisionReplay.remainder(of: history, budget: budget, shortening: shortening)
+        verdicts.remainder = RevisionReplay.remainder(of: history, budget: budget, shortening: shortening)
     } else if scope == .keys {
-        judgement.remainder = checkLinearizability(
+        verdicts.remainder = checkLinearizability(
             history, scope: .whole, budget: budget, shortening: shortening)
     } else {
-        judgement.remainder = search
+        verdicts.remainder = search
     }
-    return judgement
+    return verdicts
 }

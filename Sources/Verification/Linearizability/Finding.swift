@@ -4,8 +4,8 @@ import Primitives
 
 /// The outcome of one check.
 enum CheckResult {
-    case fine
-    case undecided(Doubt)
+    case valid
+    case undecided(UndecidedReason)
     case violation(Finding)
 }
 
@@ -23,19 +23,19 @@ struct Finding {
     /// Whether the violation appears only when keys are checked together.
     var scope = SearchScope.keys
     /// Whether all operations are needed to show the violation.
-    var isAboutAll = false
+    var needsAllOperations = false
 }
 
 /// Revisions at or above this limit are invalid, because JSON numbers are exact only below it.
 let revisionLimit: UInt64 = 1 << 53
 
 /// Finds a response that is invalid regardless of the store's state.
-func malformedAnswer(in history: History) -> Finding? {
+func malformedResponse(in history: History) -> Finding? {
     for operation in history.operations {
-        if let reason = operation.malformation {
+        if let reason = operation.malformedReason {
             return malformed(operation, reason)
         }
-        if operation.toldRevisions.contains(where: { $0.rawValue >= revisionLimit }) {
+        if operation.reportedRevisions.contains(where: { $0.rawValue >= revisionLimit }) {
             return malformed(operation, "it reports a revision of 2^53 or above")
         }
         guard case .deleteRange(let selection) = operation.action,
@@ -56,69 +56,69 @@ private func malformed(_ operation: HistoryOperation, _ reason: String) -> Findi
 
 extension HistoryOperation {
     /// Whether the request or the response mentions a revision.
-    var tellsRevisions: Bool {
+    var mentionsRevisions: Bool {
         switch action {
         case .put(_, _, .revision), .delete(_, .revision, _): true
         case .transaction(let transaction, _):
-            !toldRevisions.isEmpty || transaction.allConditions.contains { $0.isAboutRevisions }
-        default: !toldRevisions.isEmpty
+            !reportedRevisions.isEmpty || transaction.allConditions.contains { $0.comparesRevisions }
+        default: !reportedRevisions.isEmpty
         }
     }
 
     /// All revisions in the response. The store had reached each of them when it responded.
-    var toldRevisions: [Revision] {
-        guard case .ok(let answer, let revision) = outcome else { return [] }
-        return (revision.map { [$0] } ?? []) + answer.toldRevisions
+    var reportedRevisions: [Revision] {
+        guard case .ok(let response, let revision) = outcome else { return [] }
+        return (revision.map { [$0] } ?? []) + response.reportedRevisions
     }
 }
 
-extension HistoryOperation.Answer {
+extension HistoryOperation.Response {
     /// The transaction's failed conditions.
     var failed: [HistoryOperation.FailedCondition] {
         switch self {
-        case .refused(.conditions(let failed)): failed
-        case .transaction(let answer, _): answer.allFailed
+        case .rejected(.conditions(let failed)): failed
+        case .transaction(let response, _): response.allFailed
         default: []
         }
     }
 
     /// All revisions in the response.
-    var toldRevisions: [Revision] {
-        var told: [Revision] = []
-        func add(_ sighting: HistoryOperation.Sighting) {
-            if let revision = sighting.revision { told.append(revision) }
-            if let revision = sighting.createRevision { told.append(revision) }
+    var reportedRevisions: [Revision] {
+        var reported: [Revision] = []
+        func add(_ observed: HistoryOperation.ObservedValue) {
+            if let revision = observed.revision { reported.append(revision) }
+            if let revision = observed.createRevision { reported.append(revision) }
         }
         switch self {
-        case .absent, .refused(.notFound), .refused(.notAnInteger), .refused(.overflow), .refused(.step),
-            .refused(.conditions):
+        case .absent, .rejected(.notFound), .rejected(.notAnInteger), .rejected(.overflow), .rejected(.step),
+            .rejected(.conditions):
             break
-        case .found(let sighting): add(sighting)
-        case .items(let items): for item in items { add(item.sighting) }
+        case .found(let observed): add(observed)
+        case .items(let items): for item in items { add(item.observed) }
         case .written(let revision, let created, _):
-            told += [revision, created].compactMap { $0 }
+            reported += [revision, created].compactMap { $0 }
         case .deleted(_, let revision), .incremented(_, let revision, _):
-            if let revision { told.append(revision) }
-        case .batch(let results): for case .written(let revision?) in results { told.append(revision) }
-        case .refused(.condition(let current)):
-            if case .revision(let revision) = current { told.append(revision) }
-        case .transaction(let answer, let revision):
-            if let revision { told.append(revision) }
-            for result in answer.allResults { told += result.toldRevisions }
+            if let revision { reported.append(revision) }
+        case .batch(let results): for case .written(let revision?) in results { reported.append(revision) }
+        case .rejected(.condition(let current)):
+            if case .revision(let revision) = current { reported.append(revision) }
+        case .transaction(let response, let revision):
+            if let revision { reported.append(revision) }
+            for result in response.allResults { reported += result.reportedRevisions }
         }
-        told += failed.compactMap(\.toldRevision)
-        return told
+        reported += failed.compactMap(\.reportedRevision)
+        return reported
     }
 }
 
 extension HistoryOperation.FailedCondition {
     /// The key's revision, if reported.
-    fileprivate var toldRevision: Revision? { revision.flatMap { $0 > 0 ? Revision($0) : nil } }
+    fileprivate var reportedRevision: Revision? { revision.flatMap { $0 > 0 ? Revision($0) : nil } }
 }
 
 extension HistoryOperation.Transaction.Condition {
     /// Whether the condition compares a revision.
-    var isAboutRevisions: Bool {
+    var comparesRevisions: Bool {
         switch self {
         case .number(_, let property, _, _): property != .version
         case .value, .count: false

@@ -62,7 +62,7 @@ public struct HistoryOperation: Sendable, Equatable {
     public enum Outcome: Sendable, Equatable {
         /// The store responded. `at` is the store revision that the response reflects, if known exactly. A
         /// write that changed the store reports its revision in the response instead.
-        case ok(Answer, at: Revision? = nil)
+        case ok(Response, at: Revision? = nil)
         /// The operation was not applied and never will be. Corresponds to `applied: no` in an error.
         case failed(String)
         /// The operation may be applied at any later time, or never.

@@ -4,15 +4,15 @@ import Primitives
 extension LineReader {
     /// Parses one operation.
     mutating func operation() throws(HistoryError) -> HistoryOperation {
-        let id = Int(try need(integer("id"), "id"))
-        let client = Int(try need(integer("client"), "client"))
+        let id = Int(try require(integer("id"), "id"))
+        let client = Int(try require(integer("client"), "client"))
         let node = try text("node")
-        let invoked = try need(integer("invoked"), "invoked")
+        let invoked = try require(integer("invoked"), "invoked")
         let returned = try integer("returned")
         if let returned, returned < invoked { throw error("it returned before it was invoked") }
         let action = try self.action()
         let outcome = try self.outcome(action)
-        if case .unknown = outcome {} else { _ = try need(returned, "returned") }
+        if case .unknown = outcome {} else { _ = try require(returned, "returned") }
         return HistoryOperation(
             id: id, client: client, node: node, action: action, invoked: invoked, returned: returned,
             outcome: outcome)
@@ -21,14 +21,14 @@ extension LineReader {
     // MARK: Requests
 
     mutating func action(depth: Int = 1) throws(HistoryError) -> HistoryOperation.Action {
-        let name = try need(text("op"), "op")
+        let name = try require(text("op"), "op")
         switch name {
-        case "get": return .get(try key(), try freshness())
-        case "list": return .list(try selection(), try freshness())
-        case "put": return .put(try key(), value: try need(bytes("value"), "value"), if: try condition())
+        case "get": return .get(try key(), try readConsistency())
+        case "list": return .list(try selection(), try readConsistency())
+        case "put": return .put(try key(), value: try require(bytes("value"), "value"), if: try condition())
         case "delete": return .delete(try key(), if: try condition(), mustExist: try flag("must_exist"))
         case "delete_range": return .deleteRange(try selection())
-        case "increment": return .increment(try key(), by: try need(integer("by"), "by"))
+        case "increment": return .increment(try key(), by: try require(integer("by"), "by"))
         case "batch": return .batch(try puts(), createOnly: try flag("create_only"))
         case "transaction": return .transaction(try transaction(depth: depth), dry: try flag("dry"))
         default: throw error("unknown operation \"\(name)\"")
@@ -36,24 +36,24 @@ extension LineReader {
     }
 
     mutating func key() throws(HistoryError) -> [UInt8] {
-        let key = try need(bytes("key"), "key")
+        let key = try require(bytes("key"), "key")
         if key.isEmpty { throw error("the key is empty") }
         return key
     }
 
     private mutating func puts() throws(HistoryError) -> [HistoryOperation.Put] {
         var puts: [HistoryOperation.Put] = []
-        for element in try need(elements("puts"), "puts") {
+        for element in try require(elements("puts"), "puts") {
             var put = try LineReader(element, line: line)
             puts.append(
-                HistoryOperation.Put(key: try put.key(), value: try put.need(put.bytes("value"), "value")))
+                HistoryOperation.Put(key: try put.key(), value: try put.require(put.bytes("value"), "value")))
             try put.finish()
         }
         if puts.isEmpty { throw error("the batch is empty") }
         return puts
     }
 
-    private mutating func freshness() throws(HistoryError) -> HistoryOperation.Freshness {
+    private mutating func readConsistency() throws(HistoryError) -> HistoryOperation.Consistency {
         let revision = try counter("rev")
         let consistency = try text("consistency")
         if let revision {
@@ -95,35 +95,35 @@ extension LineReader {
     private mutating func outcome(
         _ action: HistoryOperation.Action
     ) throws(HistoryError) -> HistoryOperation.Outcome {
-        let name = try need(text("outcome"), "outcome")
+        let name = try require(text("outcome"), "outcome")
         switch name {
         case "ok":
             let revision = try counter("at")
             var members = try object("answer")
-            let answer = try members.answer(to: action)
+            let response = try members.response(to: action)
             try members.finish()
-            return .ok(answer, at: revision)
+            return .ok(response, at: revision)
         case "failed": return .failed(try text("reason") ?? "")
         case "unknown": return .unknown(try text("reason") ?? "")
         default: throw error("unknown outcome \"\(name)\"")
         }
     }
 
-    mutating func answer(
+    mutating func response(
         to action: HistoryOperation.Action
-    ) throws(HistoryError) -> HistoryOperation.Answer {
-        if action.canBeRefused, let refusal = try refusal() { return .refused(refusal) }
+    ) throws(HistoryError) -> HistoryOperation.Response {
+        if action.canBeRejected, let rejection = try rejection() { return .rejected(rejection) }
         switch action {
         case .get:
             if try flag("absent") { return .absent }
-            let sighting = try sighting()
-            _ = try need(sighting.value, "value")
-            return .found(sighting)
+            let observed = try observed()
+            _ = try require(observed.value, "value")
+            return .found(observed)
         case .list:
             var items: [HistoryOperation.Item] = []
-            for element in try need(elements("items"), "items") {
+            for element in try require(elements("items"), "items") {
                 var item = try LineReader(element, line: line)
-                items.append(HistoryOperation.Item(key: try item.key(), try item.sighting()))
+                items.append(HistoryOperation.Item(key: try item.key(), try item.observed()))
                 try item.finish()
             }
             return .items(items)
@@ -132,28 +132,28 @@ extension LineReader {
                 revision: try counter("revision"), createRevision: try counter("create_revision"),
                 version: try unsigned("version"))
         case .delete, .deleteRange:
-            let count = try need(integer("deleted"), "deleted")
+            let count = try require(integer("deleted"), "deleted")
             return .deleted(Int(count), revision: try counter("revision"))
         case .increment:
             return .incremented(
-                try need(integer("value"), "value"), revision: try counter("revision"),
+                try require(integer("value"), "value"), revision: try counter("revision"),
                 version: try unsigned("version"))
         case .batch: return .batch(try results())
         case .transaction(let transaction, _):
-            let answer = try transactionAnswer(to: transaction)
-            return .transaction(answer, revision: try counter("revision"))
+            let response = try transactionResponse(to: transaction)
+            return .transaction(response, revision: try counter("revision"))
         }
     }
 
-    private mutating func sighting() throws(HistoryError) -> HistoryOperation.Sighting {
-        HistoryOperation.Sighting(
+    private mutating func observed() throws(HistoryError) -> HistoryOperation.ObservedValue {
+        HistoryOperation.ObservedValue(
             value: try bytes("value"), revision: try counter("revision"),
             createRevision: try counter("create_revision"), version: try unsigned("version"))
     }
 
     private mutating func results() throws(HistoryError) -> [HistoryOperation.BatchResult] {
         var results: [HistoryOperation.BatchResult] = []
-        for element in try need(elements("puts"), "puts") {
+        for element in try require(elements("puts"), "puts") {
             switch element {
             case .null: results.append(.written(nil))
             case .string("exists"): results.append(.exists)
@@ -167,11 +167,11 @@ extension LineReader {
         return results
     }
 
-    private mutating func refusal() throws(HistoryError) -> HistoryOperation.Refusal? {
+    private mutating func rejection() throws(HistoryError) -> HistoryOperation.Rejection? {
         guard let name = try text("refused") else { return nil }
         switch name {
         case "condition":
-            guard let current = take("current") else { return .condition(.untold) }
+            guard let current = take("current") else { return .condition(.unreported) }
             if current.isNull { return .condition(.absent) }
             guard let number = current.unsigned else { throw error("\"current\" must be a revision or null") }
             return .condition(.revision(Revision(number)))
@@ -179,14 +179,14 @@ extension LineReader {
         case "not_an_integer": return .notAnInteger
         case "overflow": return .overflow
         case "conditions": return .conditions(try failedConditions())
-        case "step": return try stepRefusal()
+        case "step": return try stepRejection()
         default: throw error("unknown rejection \"\(name)\"")
         }
     }
 }
 
 extension HistoryOperation.Action {
-    fileprivate var canBeRefused: Bool {
+    fileprivate var canBeRejected: Bool {
         if case .transaction = self { true } else { !isRead }
     }
 }

@@ -13,7 +13,7 @@ extension LineReader {
             transaction.conditions.append(try members.transactionCondition())
             try members.finish()
         }
-        transaction.then = try steps(try need(elements("then"), "then"), depth)
+        transaction.then = try steps(try require(elements("then"), "then"), depth)
         if let otherwise = try elements("else") { transaction.otherwise = try steps(otherwise, depth) }
         return transaction
     }
@@ -36,7 +36,7 @@ extension LineReader {
         switch try action(depth: depth + 1) {
         case .get(let key, .linearizable): step = .get(key)
         case .list(let selection, .linearizable):
-            let limit = try need(limit, "limit")
+            let limit = try require(limit, "limit")
             if limit < 1 { throw error("\"limit\" must be at least 1") }
             return .list(selection, limit: Int(limit))
         case .put(let key, let value, nil): step = .put(key, value: value)
@@ -53,41 +53,41 @@ extension LineReader {
     private mutating func transactionCondition() throws(HistoryError)
         -> HistoryOperation.Transaction.Condition
     {
-        let property = try need(text("of"), "of")
-        let sign = try need(text("is"), "is")
+        let property = try require(text("of"), "of")
+        let sign = try require(text("is"), "is")
         guard let relation = HistoryOperation.Transaction.Relation(rawValue: sign) else {
             throw error("unknown relation \"\(sign)\"")
         }
         switch property {
-        case "value": return .value(try key(), relation, try need(bytes("value"), "value"))
-        case "count": return .count(try selection(), relation, try need(unsigned("number"), "number"))
+        case "value": return .value(try key(), relation, try require(bytes("value"), "value"))
+        case "count": return .count(try selection(), relation, try require(unsigned("number"), "number"))
         default:
             guard let known = HistoryOperation.Transaction.Property(rawValue: property) else {
                 throw error("unknown key property \"\(property)\"")
             }
-            return .number(try key(), known, relation, try need(unsigned("number"), "number"))
+            return .number(try key(), known, relation, try require(unsigned("number"), "number"))
         }
     }
 
     // MARK: Responses
 
-    mutating func transactionAnswer(
+    mutating func transactionResponse(
         to transaction: HistoryOperation.Transaction
-    ) throws(HistoryError) -> HistoryOperation.TransactionAnswer {
-        _ = try need(peek("succeeded"), "succeeded")
+    ) throws(HistoryError) -> HistoryOperation.TransactionResponse {
+        _ = try require(peek("succeeded"), "succeeded")
         let succeeded = try flag("succeeded")
         let steps = transaction.branch(succeeded)
-        let elements = try need(elements("results"), "results")
+        let elements = try require(elements("results"), "results")
         if elements.count != steps.count {
             throw error("there are \(elements.count) results for \(steps.count) steps")
         }
-        var results: [HistoryOperation.Answer] = []
+        var results: [HistoryOperation.Response] = []
         for (step, element) in zip(steps, elements) {
             var members = try LineReader(element, line: line)
-            results.append(try members.answer(to: step.action))
+            results.append(try members.response(to: step.action))
             try members.finish()
         }
-        return HistoryOperation.TransactionAnswer(
+        return HistoryOperation.TransactionResponse(
             succeeded: succeeded, results: results, failed: try failedConditions())
     }
 
@@ -95,7 +95,7 @@ extension LineReader {
         var failed: [HistoryOperation.FailedCondition] = []
         for element in try elements("failed") ?? [] {
             var members = try LineReader(element, line: line)
-            let index = Int(try members.need(members.integer("index"), "index"))
+            let index = Int(try members.require(members.integer("index"), "index"))
             failed.append(
                 HistoryOperation.FailedCondition(
                     index: index, found: try members.unsigned("found"),
@@ -105,16 +105,16 @@ extension LineReader {
         return failed
     }
 
-    mutating func stepRefusal() throws(HistoryError) -> HistoryOperation.Refusal {
-        var place: [Int] = []
-        for element in try need(elements("at"), "at") {
+    mutating func stepRejection() throws(HistoryError) -> HistoryOperation.Rejection {
+        var path: [Int] = []
+        for element in try require(elements("at"), "at") {
             guard let index = element.integer else { throw error("\"at\" must be a list of whole numbers") }
-            place.append(Int(index))
+            path.append(Int(index))
         }
-        let why = try need(text("why"), "why")
-        guard let refusal = HistoryOperation.StepRefusal(rawValue: why) else {
+        let why = try require(text("why"), "why")
+        guard let rejection = HistoryOperation.StepRejection(rawValue: why) else {
             throw error("unknown step rejection \"\(why)\"")
         }
-        return .step(at: place, refusal)
+        return .step(at: path, rejection)
     }
 }

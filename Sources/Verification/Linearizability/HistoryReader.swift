@@ -21,7 +21,7 @@ extension History {
             throw HistoryError(line: 1, reason: "the file is empty; it must begin with a header")
         }
         var header = try LineReader(first, line: 1)
-        guard try header.need(header.integer("parley_history"), "parley_history") == 1 else {
+        guard try header.require(header.integer("parley_history"), "parley_history") == 1 else {
             throw HistoryError(line: 1, reason: "the format version is not 1")
         }
         let isExclusive = try header.flag("exclusive")
@@ -31,8 +31,8 @@ extension History {
         operations.reserveCapacity(lines.count)
         var ids: Set<Int> = []
         var returns: [Int: Int64] = [:]
-        for (place, text) in lines.enumerated().dropFirst() {
-            var line = try LineReader(text, line: place + 1)
+        for (index, text) in lines.enumerated().dropFirst() {
+            var line = try LineReader(text, line: index + 1)
             let operation = try line.operation()
             try line.finish()
             if !ids.insert(operation.id).inserted { throw line.error("the id \(operation.id) occurs twice") }
@@ -85,14 +85,14 @@ struct LineReader {
 
     /// Removes and returns a member, or returns nil if it is missing.
     mutating func take(_ name: String) -> JSONValue? {
-        guard let place = members.firstIndex(where: { $0.name == name }) else { return nil }
-        return members.remove(at: place).value
+        guard let index = members.firstIndex(where: { $0.name == name }) else { return nil }
+        return members.remove(at: index).value
     }
 
     /// Returns a member without consuming it, or nil if it is missing.
     func peek(_ name: String) -> JSONValue? { members.first { $0.name == name }?.value }
 
-    func need<Value>(_ value: Value?, _ name: String) throws(HistoryError) -> Value {
+    func require<Value>(_ value: Value?, _ name: String) throws(HistoryError) -> Value {
         guard let value else { throw error("missing member \"\(name)\"") }
         return value
     }
@@ -147,6 +147,6 @@ struct LineReader {
     }
 
     mutating func object(_ name: String) throws(HistoryError) -> LineReader {
-        try LineReader(try need(take(name), name), line: line)
+        try LineReader(try require(take(name), name), line: line)
     }
 }

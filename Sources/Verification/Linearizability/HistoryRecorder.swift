@@ -33,7 +33,7 @@ public struct HistoryRecorder: Sendable {
     }
 
     /// Records that the operation went to a different node than first planned.
-    public mutating func note(node: String, of id: Int) { operations[id].node = node }
+    public mutating func record(node: String, of id: Int) { operations[id].node = node }
 
     /// The history so far. Operations that have not returned have an unknown outcome.
     public var history: History { History(operations, isExclusive: isExclusive) }

@@ -67,7 +67,7 @@ extension HistoryOperation.Transaction.Condition {
     }
 }
 
-extension HistoryOperation.TransactionAnswer {
+extension HistoryOperation.TransactionResponse {
     func encode(into writer: inout JSONWriter) {
         writer.field("succeeded", succeeded)
         writer.name("results")

@@ -31,12 +31,12 @@ extension HistoryOperation {
         action.encode(into: &writer)
         if let returned { writer.field("returned", returned) }
         switch outcome {
-        case .ok(let answer, let revision):
+        case .ok(let response, let revision):
             writer.field("outcome", "ok")
             if let revision { writer.field("at", revision) }
             writer.name("answer")
             writer.beginObject()
-            answer.encode(into: &writer)
+            response.encode(into: &writer)
             writer.endObject()
         case .failed(let reason): encode("failed", reason, into: &writer)
         case .unknown(let reason): encode("unknown", reason, into: &writer)
@@ -104,7 +104,7 @@ extension HistoryOperation.Action {
     }
 }
 
-extension HistoryOperation.Freshness {
+extension HistoryOperation.Consistency {
     fileprivate func encode(into writer: inout JSONWriter) {
         switch self {
         case .linearizable: break
@@ -136,18 +136,18 @@ extension KeySelection {
     }
 }
 
-extension HistoryOperation.Answer {
+extension HistoryOperation.Response {
     func encode(into writer: inout JSONWriter) {
         switch self {
         case .absent: writer.field("absent", true)
-        case .found(let sighting): sighting.encode(into: &writer)
+        case .found(let observed): observed.encode(into: &writer)
         case .items(let items):
             writer.name("items")
             writer.beginArray()
             for item in items {
                 writer.beginObject()
                 writer.bytesField("key", item.key)
-                item.sighting.encode(into: &writer)
+                item.observed.encode(into: &writer)
                 writer.endObject()
             }
             writer.endArray()
@@ -173,15 +173,15 @@ extension HistoryOperation.Answer {
                 }
             }
             writer.endArray()
-        case .transaction(let answer, let revision):
-            answer.encode(into: &writer)
+        case .transaction(let response, let revision):
+            response.encode(into: &writer)
             if let revision { writer.field("revision", revision) }
-        case .refused(let refusal): refusal.encode(into: &writer)
+        case .rejected(let rejection): rejection.encode(into: &writer)
         }
     }
 }
 
-extension HistoryOperation.Sighting {
+extension HistoryOperation.ObservedValue {
     fileprivate func encode(into writer: inout JSONWriter) {
         if let value { writer.bytesField("value", value) }
         if let revision { writer.field("revision", revision) }
@@ -190,13 +190,13 @@ extension HistoryOperation.Sighting {
     }
 }
 
-extension HistoryOperation.Refusal {
+extension HistoryOperation.Rejection {
     fileprivate func encode(into writer: inout JSONWriter) {
         switch self {
         case .condition(let current):
             writer.field("refused", "condition")
             switch current {
-            case .untold: break
+            case .unreported: break
             case .absent:
                 writer.name("current")
                 writer.null()
@@ -208,11 +208,11 @@ extension HistoryOperation.Refusal {
         case .conditions(let failed):
             writer.field("refused", "conditions")
             if !failed.isEmpty { HistoryOperation.encode(failed, into: &writer) }
-        case .step(let place, let reason):
+        case .step(let position, let reason):
             writer.field("refused", "step")
             writer.name("at")
             writer.beginArray()
-            for index in place { writer.number(index) }
+            for index in position { writer.number(index) }
             writer.endArray()
             writer.field("why", reason.rawValue)
         }

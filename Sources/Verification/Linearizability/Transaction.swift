@@ -34,21 +34,21 @@ extension HistoryOperation {
             var isEquality: Bool { self == .equal || self == .notEqual }
 
             /// Returns whether the relation holds between two numbers.
-            public func holds(_ found: UInt64, _ given: UInt64) -> Bool {
+            public func holds(_ found: UInt64, _ expected: UInt64) -> Bool {
                 switch self {
-                case .equal: found == given
-                case .notEqual: found != given
-                case .less: found < given
-                case .atMost: found <= given
-                case .greater: found > given
-                case .atLeast: found >= given
+                case .equal: found == expected
+                case .notEqual: found != expected
+                case .less: found < expected
+                case .atMost: found <= expected
+                case .greater: found > expected
+                case .atLeast: found >= expected
                 }
             }
 
             /// Returns whether the relation holds in lexicographic byte order.
-            public func holds(_ found: [UInt8], _ given: [UInt8]) -> Bool {
-                if found == given { return holds(0, 0) }
-                return found.lexicographicallyPrecedes(given) ? holds(0, 1) : holds(1, 0)
+            public func holds(_ found: [UInt8], _ expected: [UInt8]) -> Bool {
+                if found == expected { return holds(0, 0) }
+                return found.lexicographicallyPrecedes(expected) ? holds(0, 1) : holds(1, 0)
             }
         }
 
@@ -150,24 +150,24 @@ extension HistoryOperation {
     }
 
     /// The result of a transaction.
-    public struct TransactionAnswer: Sendable, Equatable {
+    public struct TransactionResponse: Sendable, Equatable {
         /// Whether all conditions held.
         public var succeeded: Bool
         /// The results of the selected steps, in order.
-        public var results: [Answer]
+        public var results: [Response]
         /// The failed conditions. Empty if they were not reported.
         public var failed: [FailedCondition]
 
         /// Creates a response.
-        public init(succeeded: Bool, results: [Answer], failed: [FailedCondition] = []) {
+        public init(succeeded: Bool, results: [Response], failed: [FailedCondition] = []) {
             self.succeeded = succeeded
             self.results = results
             self.failed = failed
         }
 
         /// The results of all steps, with nested transactions flattened.
-        var allResults: [Answer] {
-            results.flatMap { result -> [Answer] in
+        var allResults: [Response] {
+            results.flatMap { result -> [Response] in
                 if case .transaction(let nested, _) = result { nested.allResults } else { [result] }
             }
         }
@@ -199,7 +199,7 @@ extension HistoryOperation {
     }
 
     /// The reason that a transaction step failed. The raw values appear in history files.
-    public enum StepRefusal: String, Sendable {
+    public enum StepRejection: String, Sendable {
         /// The value to increment is not an integer.
         case notAnInteger = "not_an_integer"
         /// The sum would overflow.
@@ -210,20 +210,22 @@ extension HistoryOperation {
 extension HistoryOperation.Transaction {
     /// Returns the reason that a response is structurally invalid for this transaction, or nil if it is
     /// well-formed.
-    func malformation(of answer: HistoryOperation.TransactionAnswer, isOutermost: Bool = true) -> String? {
-        if let failed = answer.failed.first(where: { !conditions.indices.contains($0.index) }) {
+    func malformedReason(of response: HistoryOperation.TransactionResponse, isOutermost: Bool = true)
+        -> String?
+    {
+        if let failed = response.failed.first(where: { !conditions.indices.contains($0.index) }) {
             return "it reports condition \(failed.index), which does not exist"
         }
-        if answer.succeeded, !answer.failed.isEmpty { return "it succeeded although a condition failed" }
-        if !answer.succeeded, conditions.isEmpty { return "it failed without a condition" }
-        if isOutermost, !answer.succeeded, otherwise == nil {
+        if response.succeeded, !response.failed.isEmpty { return "it succeeded although a condition failed" }
+        if !response.succeeded, conditions.isEmpty { return "it failed without a condition" }
+        if isOutermost, !response.succeeded, otherwise == nil {
             return "it was applied although a condition failed"
         }
-        let steps = branch(answer.succeeded)
-        if steps.count != answer.results.count {
-            return "it has \(answer.results.count) results for \(steps.count) steps"
+        let steps = branch(response.succeeded)
+        if steps.count != response.results.count {
+            return "it has \(response.results.count) results for \(steps.count) steps"
         }
-        for (step, result) in zip(steps, answer.results) {
+        for (step, result) in zip(steps, response.results) {
             switch (step, result) {
             case (.put, .written), (.increment, .incremented), (.get, .absent), (.get, .found): continue
             case (.delete, .deleted(let count, _)):
@@ -231,9 +233,9 @@ extension HistoryOperation.Transaction {
             case (.deleteRange, .deleted(let count, _)): if count < 0 { return "the count is negative" }
             case (.list(let selection, let limit), .items(let items)):
                 if items.count > limit { return "it lists more than \(limit) keys" }
-                if let reason = HistoryOperation.malformation(of: items, in: selection) { return reason }
-            case (.transaction(let nested), .transaction(let answer, _)):
-                if let reason = nested.malformation(of: answer, isOutermost: false) { return reason }
+                if let reason = HistoryOperation.malformedReason(of: items, in: selection) { return reason }
+            case (.transaction(let nested), .transaction(let response, _)):
+                if let reason = nested.malformedReason(of: response, isOutermost: false) { return reason }
             default: return "a result's type does not match its step"
             }
         }
@@ -241,7 +243,7 @@ extension HistoryOperation.Transaction {
     }
 }
 
-extension HistoryOperation.TransactionAnswer {
+extension HistoryOperation.TransactionResponse {
     /// Whether a step changed anything.
     var hasChanged: Bool { allResults.contains { $0.hasChanged } }
 

@@ -5,7 +5,7 @@ public enum Verdict: Sendable, Equatable {
     /// No order explains every response.
     case violation(Counterexample)
     /// The checker could not decide.
-    case undecided(Doubt)
+    case undecided(UndecidedReason)
 
     /// Whether it is a violation.
     public var isViolation: Bool { if case .violation = self { true } else { false } }
@@ -16,7 +16,7 @@ public enum Verdict: Sendable, Equatable {
 }
 
 /// The reason that a checker could not decide.
-public enum Doubt: Sendable, Equatable, CustomStringConvertible {
+public enum UndecidedReason: Sendable, Equatable, CustomStringConvertible {
     /// The search took too many steps.
     case budget(String)
     /// A write does not report its revision.
@@ -64,7 +64,7 @@ public struct Counterexample: Sendable, Equatable {
 }
 
 /// The verdicts of both checkers on a history.
-public struct Judgement: Sendable, Equatable {
+public struct CombinedVerdict: Sendable, Equatable {
     /// The relationship between the two verdicts.
     public enum Agreement: Sendable, Equatable {
         /// The verdicts are the same.

@@ -95,7 +95,7 @@ struct OpenAPIGenerator {
         let codes = errorCodes(of: operation)
         return .compact([
             "operationId": .string(route.name),
-            "x-parley-right": .string(route.right),
+            "x-parley-right": .string(route.permission),
             "tags": .strings([operation.tag.name]),
             "summary": entry["summary"],
             "description": entry["description"],

@@ -54,7 +54,7 @@ struct ParameterSchema: Equatable {
                 "maxLength": bytes.flatMap { $0.upperBound < .max ? .integer(Int64($0.upperBound)) : nil },
             ])
         case .pattern(let pattern): .compact(["type": .string("string"), "pattern": .string(pattern)])
-        case .choice(let words): .compact(["type": .string("string"), "enum": .strings(words)])
+        case .choice(let description): .compact(["type": .string("string"), "enum": .strings(description)])
         case .instant: .compact(["type": .string("string"), "format": .string("date-time")])
         case .duration, .cappedDuration: .reference("schemas", "Duration")
         }
@@ -94,22 +94,22 @@ struct ParameterSchema: Equatable {
 }
 
 /// Derives schemas from the fields of an action, by the same rules with which the server parses them.
-struct FieldSchemas: Fields {
+struct FieldSchemas: FieldVisitor {
     typealias Failure = Never
 
     private(set) var schemas: [String: ParameterSchema] = [:]
 
-    init(of type: any Fielded.Type) {
+    init(of type: any FieldCodable.Type) {
         var blank = type.init()
         blank.fields(&self)
     }
 
     mutating func callAsFunction<Value: FieldValue>(
-        _ name: String, _ value: inout Value, _ rule: Rule, _: String
+        _ name: String, _ value: inout Value, _ rule: FieldRule, _: String
     ) {
         let kind: ParameterSchema.Kind =
-            switch (Value.shape, rule.kind) {
-            case (_, .span(let range)): .duration(rule.asked ?? range)
+            switch (Value.fieldType, rule.kind) {
+            case (_, .duration(let range)): .duration(rule.requestRange ?? range)
             case (.number, .number(let range)): .integer(range)
             case (.number, _): .integer(0...Int64.max)
             case (.flag, _): .flag
@@ -117,12 +117,12 @@ struct FieldSchemas: Fields {
             case (_, .name): .text(bytes: 1...Store.Limits.nameBytes)
             case (_, .lease): .text(bytes: 1...Store.Limits.leaseIDBytes)
             case (_, .bytes(let range)): .text(bytes: range)
-            default: Value.words.isEmpty ? .text(bytes: nil) : .choice(Value.words)
+            default: Value.allowedValues.isEmpty ? .text(bytes: nil) : .choice(Value.allowedValues)
             }
-        var schema = ParameterSchema(kind, rule.isNeeded ? .required : .optional)
+        var schema = ParameterSchema(kind, rule.isRequired ? .required : .optional)
         // An initial value outside the rule means "not given".
-        if !rule.isNeeded, rule.allows(value.shown) {
-            switch value.shown {
+        if !rule.isRequired, rule.allows(value.apiValue) {
+            switch value.apiValue {
             case .number(let number):
                 schema.defaultValue = schema.isDuration ? ParameterSchema.format(number) : "\(number)"
             case .text(let text) where !text.isEmpty: schema.defaultValue = text
@@ -132,7 +132,7 @@ struct FieldSchemas: Fields {
         schemas[name] = schema
     }
 
-    func list(_: String, _: inout [some Fielded]) {}
-    func hidden(_: inout some Coded) {}
+    func list(_: String, _: inout [some FieldCodable]) {}
+    func hidden(_: inout some BinaryCodable) {}
     func check(_: Bool, _: String, _: String) {}
 }

@@ -60,7 +60,7 @@ import Testing
         case .flag, .boolean: (valid, invalid) = (["true"], invalid + ["maybe"])
         case .revision: (valid, invalid) = (["0", "7"], invalid + ["-1"])
         case .instant: (valid, invalid) = (["2026-11-22T10:00:00Z"], invalid + ["yesterday"])
-        case .choice(let words): (valid, invalid) = (words, invalid + ["other"])
+        case .choice(let description): (valid, invalid) = (description, invalid + ["other"])
         case .pattern: invalid.append("x")
         case .text(let bytes):
             guard let bytes else { break }

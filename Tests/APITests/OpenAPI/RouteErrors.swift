@@ -20,13 +20,13 @@ extension RouteEntry {
     /// A stream cannot be replayed, a transfer is not a log entry, and `/auth` routes that handle secrets
     /// reject the header.
     var takesIdempotencyKey: Bool {
-        isLeaderRequest && method != .get && name != "transferLeadership" && !isAboutAccess
+        isLeaderRequest && method != .get && name != "transferLeadership" && !isAuthRoute
     }
 
     /// The codes that follow from the route's permission and parameters.
     var impliedErrors: [ProblemCode] {
         var codes: [ProblemCode] = []
-        if right != "none" { codes.append(.permissionDenied) }
+        if permission != "none" { codes.append(.permissionDenied) }
         if parameters.contains(where: { schema(of: $0)?.isDuration == true }) { codes.append(.badDuration) }
         if parameters.contains(.consistency) { codes += [.futureRevision, .noLeader, .noQuorum, .tooStale] }
         if parameters.contains(.wait) { codes.append(.tooManyWaiters) }

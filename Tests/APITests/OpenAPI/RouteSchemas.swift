@@ -29,7 +29,7 @@ extension RouteEntry {
 enum RouteSchemas {
     private typealias Schema = ParameterSchema
 
-    private static let limits = NativeAPI.Limits()
+    private static let limits = HTTPAPI.Limits()
     private static let day: Int64 = 86_400_000
     private static let longestWait = Int64(limits.maximumWait.milliseconds)
     private static let longestTimeout = Int64(limits.maximumTimeout.milliseconds)
@@ -101,9 +101,9 @@ enum RouteSchemas {
         case .lockDelay: Schema(.duration(0...Int64(limits.maximumLockDelay.milliseconds)), default: "0s")
         case .token: Schema(positive, .required)
         case .candidate, .worker: Schema(name, .required)
-        case .value: Schema(.text(bytes: 0...Store.Limits.seatValueBytes))
+        case .value: Schema(.text(bytes: 0...Store.Limits.lockValueBytes))
         case .priority: Schema(.integer(0...1_000_000), default: "0")
-        case .permits: Schema(count(upTo: Store.Limits.seatPermits), default: "1")
+        case .permits: Schema(count(upTo: Store.Limits.semaphorePermits), default: "1")
         case .channel: Schema(.text(bytes: 1...256))
         case .ack: Schema(.choice(["auto", "none"]), default: "none")
         case .abstraction: Schema(.choice(BroadcastAbstraction.allCases.map(\.rawValue)), .required)
@@ -115,7 +115,7 @@ enum RouteSchemas {
         case .capacity:
             Schema(count(upTo: Store.Limits.workerCapacity), default: "\(Store.Limits.workerCapacity)")
         case .partition: Schema(.integer(0...Int64(Store.Limits.groupPartitions) - 1), .required)
-        case .action: Schema(.choice(Right.words), .required)
+        case .action: Schema(.choice(Permission.allowedValues), .required)
         default: nil
         }
     }
@@ -170,13 +170,13 @@ enum RouteSchemas {
         case (.after, "getAssignment"): Schema(.integer(0...Int64.max))
         case (.id, "grantLease"): Schema(.text(bytes: 1...Store.Limits.leaseIDBytes))
         case (.meta, "grantLease"): Schema(.text(bytes: 0...4096))
-        case (.value, "proclaim"): Schema(.text(bytes: 0...Store.Limits.seatValueBytes), .required)
-        case (.permits, "putSemaphore"): Schema(count(upTo: Store.Limits.seatPermits), .required)
+        case (.value, "proclaim"): Schema(.text(bytes: 0...Store.Limits.lockValueBytes), .required)
+        case (.permits, "putSemaphore"): Schema(count(upTo: Store.Limits.semaphorePermits), .required)
         case (.limit, "watchLock"), (.limit, "watchElection"): Schema(count(upTo: 100), default: "100")
         case (.limit, "peekQueue"): Schema(count(upTo: Store.Limits.receiveCount), default: "10")
         case (.max, "claimTasks"): Schema(count(upTo: Store.Limits.taskClaims), default: "1")
         case (.max, "readInbox"): Schema(count(upTo: 1_000), default: "10")
-        case (.key, "sendMessage"), (.key, "sendMessageTo"): Schema(.text(bytes: 1...OnceKey.mostBytes))
+        case (.key, "sendMessage"), (.key, "sendMessageTo"): Schema(.text(bytes: 1...IdempotencyKey.maxBytes))
         case (.visibility, "extendMessage"):
             Schema(.duration(1...Store.Limits.queueMilliseconds), .requiredButUndeclared)
         case (.delay, "slowDisk"): Schema(.duration(1...10_000), .requiredButUndeclared)

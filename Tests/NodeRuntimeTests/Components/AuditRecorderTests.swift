@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct AuditRecorderTests {
     private let harness: ComponentHarness
-    private let trail = AuditTrail(process: 1, isWritten: false)
+    private let trail = AuditTrail(process: 1, hasFile: false)
     private let auditor: AuditRecorder
 
     init() throws {
@@ -18,7 +18,7 @@ import Testing
         auditor.register(with: harness.scheduler)
     }
 
-    private var records: [AuditRecord] { trail.newest(AuditQuery(), most: 10) }
+    private var records: [AuditRecord] { trail.newest(AuditQuery(), limit: 10) }
 
     private func respond(_ method: HTTP.Method, with response: Response) throws {
         let (_, handle) = try harness.request(method, "/kv/a", body: method == .put ? "v" : "")

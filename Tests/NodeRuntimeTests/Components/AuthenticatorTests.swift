@@ -26,19 +26,19 @@ import Testing
             machineToken: nil, quorum: services.quorum,
             responder: services.responder, permissions: services.permissions, rateLimits: services.rateLimits)
         let token = NewToken {
-            ($0.id, $0.digest) = (Self.tokenID, Sealed(Secret.digest(Array(Self.secret.utf8))))
+            ($0.id, $0.digest) = (Self.tokenID, Redacted(Crypto.digest(Array(Self.secret.utf8))))
         }
-        harness.commit(.act(FoundAccess { ($0.user, $0.token) = ("root", token) }))
-        harness.commit(.act(SwitchAccess { $0.isEnabled = true }), as: "root")
+        harness.commit(.act(BootstrapAccess { ($0.user, $0.token) = ("root", token) }))
+        harness.commit(.act(SetAccessEnabled { $0.isEnabled = true }), as: "root")
     }
 
     private static let tokenID = "0123456789abcdef"
     private static let secret = String(repeating: "a", count: 48)
 
-    private func request(secret: String) throws -> (Asking, RequestHandle) {
+    private func request(secret: String) throws -> (PendingAuthorization, RequestHandle) {
         try harness.request(
             .get, "/kv/a",
-            fields: [("Authorization", "Bearer " + TokenText.text(id: Self.tokenID, secret: secret))])
+            fields: [("Authorization", "Bearer " + TokenFormat.text(id: Self.tokenID, secret: secret))])
     }
 
     @Test func `a valid token identifies the caller of that request only`() throws {
@@ -47,7 +47,7 @@ import Testing
         #expect(harness.services.permissions.user(on: handle) == "root")
         let next = RequestHandle(slot: handle.slot, generation: handle.generation + 1)
         #expect(harness.services.permissions.user(on: next) == nil)
-        #expect(!harness.services.permissions.allows(Need(.read, .kv), on: next))
+        #expect(!harness.services.permissions.allows(RequiredPermission(.read, .kv), on: next))
     }
 
     @Test func `a request without credentials is rejected at once`() throws {

@@ -15,7 +15,7 @@ import Testing
 
     init() throws {
         harness = try ComponentHarness {
-            $0.keptBackups = try KeptBackups(
+            $0.scheduledBackups = try ScheduledBackups(
                 to: $0.dataDirectory + "-backups", every: .seconds(3_600), count: 3, variables: { _ in nil })
         }
         queue = try Mailbox(capacity: 4)
@@ -30,7 +30,7 @@ import Testing
         return backups
     }
 
-    private func run(after duration: Instant.Span) {
+    private func run(after duration: Instant.TimeAmount) {
         harness.advance(by: duration)
         harness.scheduler.run(.timers)
     }
@@ -39,7 +39,7 @@ import Testing
         let backups = try start()
         #expect(harness.scheduler.nextDeadline <= harness.environment.startedAt + .seconds(10))
         run(after: .seconds(10))
-        #expect(backups.schedule?.wanted == harness.core.node.replica.keyspace.appliedIndex)
+        #expect(backups.schedule?.requiredIndex == harness.core.node.replica.keyspace.appliedIndex)
         #expect(queue.takeAll().isEmpty && backups.schedule?.failure == nil)
         run(after: .seconds(61))
         #expect(backups.schedule?.failure != nil && harness.takeWarnings().count == 1)
@@ -52,7 +52,7 @@ import Testing
         run(after: .seconds(5))
         run(after: .seconds(5))
         #expect(harness.takeWarnings().map { $0.hasSuffix("partitioned") } == [true])
-        #expect(queue.takeAll().isEmpty && backups.schedule?.wanted == nil)
+        #expect(queue.takeAll().isEmpty && backups.schedule?.requiredIndex == nil)
     }
 }
 
@@ -71,8 +71,8 @@ import Testing
             downloads.serve(.list, plan, on: handle)
             return handle
         }
-        let handles = try (0..<Download.limit).map { _ in try list() }
-        #expect(queue.takeAll().count == Download.limit)
+        let handles = try (0..<BackupDownload.limit).map { _ in try list() }
+        #expect(queue.takeAll().count == BackupDownload.limit)
         #expect(harness.status(of: try list()) == 503)
 
         harness.scheduler.requestClosed(handles[0])

@@ -51,17 +51,17 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func close(_ handle: RequestHandle) { waiting.remove(handle) }
     func isWaiting(_ handle: RequestHandle) -> Bool { waiting.contains(handle) }
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
-    func visitor(of handle: RequestHandle) -> Visitor { Visitor(address: "127.0.0.1") }
+    func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
 
     let bufferedOutput = 0
     func outputCount(of handle: RequestHandle) -> Int { 0 }
     func reportDrain(of handle: RequestHandle) {}
     func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}
-    func dropReaders(stalledFor duration: Instant.Span) {}
+    func dropReaders(stalledFor duration: Instant.TimeAmount) {}
     func watch(_ handle: RequestHandle, _ isWatched: Bool) {}
     func beginLongPoll(on handle: RequestHandle) {}
-    func expectLife(of handle: RequestHandle, within timeout: Instant.Span) {}
-    func silence(of handle: RequestHandle) -> Instant.Span { .zero }
+    func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}
+    func silence(of handle: RequestHandle) -> Instant.TimeAmount { .zero }
 
     func connection(of handle: RequestHandle) -> ConnectionID? {
         ConnectionID(slot: handle.slot, generation: 1)
@@ -83,49 +83,52 @@ final class FakePeerChannel: PeerChannel {
 }
 
 /// Creates the data directory of a new member.
-func createReplica(_ configuration: NodeConfiguration, _ roster: Roster) throws -> Restored<PosixDisk> {
+func createReplica(_ configuration: NodeConfiguration, _ memberList: MemberList) throws -> Restored<PosixDisk>
+{
     let settings = RestoreSettings(
-        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: roster.cluster,
-        voters: roster.members.map(\.id), options: Raft.Options(id: roster.own))
+        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: memberList.cluster,
+        voters: memberList.members.map(\.id), options: Raft.Options(id: memberList.localID))
     return try restore(settings, disk: PosixDisk(), seed: 1, now: Clock.now())
 }
 
 /// The base that one component under test runs on: a replica whose disk is instantaneous, the shared
 /// services, fake transports, and a clock that moves only when the test moves it.
 final class ComponentHarness {
-    let directory: Folder
+    let directory: TemporaryDirectory
     let environment: NodeEnvironment
     let core: ReplicaCore
-    let gate: Gate
-    let datagrams: Datagrams
+    let gate: ConnectionAdmission
+    let datagrams: DatagramTransport
     let services: RequestServices
     let transport = FakeTransport()
     let peers = FakePeerChannel()
     let scheduler = TurnScheduler()
-    private let events: Mailbox<NodeNews>
+    private let events: Mailbox<NodeLogEvent>
     /// What the replica has reported to its clients.
     private(set) var effects: [ReplicaEffect] = []
 
     /// With one member, the node is the leader when this returns. With more, it has no leader.
     init(members: Int = 1, configure: (inout NodeConfiguration) throws -> Void = { _ in }) throws {
-        directory = try Folder()
+        directory = try TemporaryDirectory()
         var configuration = NodeConfiguration(
             name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
             members: (1...members).map { ("n\($0)", "http://127.0.0.1:\(21_900 + $0)") })
         configuration.memoryLimit = 1 << 30
         try configure(&configuration)
-        let events = try Mailbox<NodeNews>(capacity: 256)
+        let events = try Mailbox<NodeLogEvent>(capacity: 256)
         self.events = events
-        let roster = try Roster(configuration)
-        var restored = try createReplica(configuration, roster)
-        environment = NodeEnvironment(configuration: configuration, roster: roster) { _ = events.post($0) }
-        let eligibility = Entitlement(
-            own: roster.own, peers: roster.peers.map(\.id), standing: restored.standing,
+        let memberList = try MemberList(configuration)
+        var restored = try createReplica(configuration, memberList)
+        environment = NodeEnvironment(configuration: configuration, memberList: memberList) {
+            _ = events.post($0)
+        }
+        let eligibility = VoteEligibility(
+            localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
             newDisk: restored.newDisk, at: environment.now)
         core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
-        gate = Gate(configuration, try PeerKeyring(name: "n1", keys: []))
-        datagrams = Datagrams(
+        gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
+        datagrams = DatagramTransport(
             socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1)
         services = RequestServices(
             core: core, transport: transport, accounting: transport, gate: gate, datagrams: datagrams,
@@ -139,7 +142,7 @@ final class ComponentHarness {
         settle()
     }
 
-    func advance(by duration: Instant.Span) { environment.now = environment.now + duration }
+    func advance(by duration: Instant.TimeAmount) { environment.now = environment.now + duration }
 
     /// Ends the replica's turns until it has nothing left to persist.
     func settle() {
@@ -158,7 +161,7 @@ final class ComponentHarness {
     func commit(_ operation: Store.Operation, as user: String = "") {
         var write = Write(
             token: 0, requestID: core.nextRequestID(), operation: operation,
-            deadline: environment.now + .seconds(5), trace: nil, once: nil)
+            deadline: environment.now + .seconds(5), trace: nil, idempotencyKey: nil)
         write.principal = user
         core.step(.write(write))
         settle()
@@ -168,23 +171,23 @@ final class ComponentHarness {
     func request(
         _ method: HTTP.Method, _ target: String, fields: [(name: String, value: String)] = [],
         body: String = ""
-    ) throws -> (Asking, RequestHandle) {
+    ) throws -> (PendingAuthorization, RequestHandle) {
         let request = Request(
             method: method, target: target, fields: [("Host", "n1")] + fields, body: Array(body.utf8))
         let (plan, route) = services.responder.api.planAndRoute(for: request, defersBody: false)
         let handle = transport.open()
         services.inFlight.begin(
-            RequestUnderWay(
-                asked: .of(request, plan, on: route), visitor: transport.visitor(of: handle),
-                began: environment.now), on: handle)
-        return (Asking(request: request, plan: plan, route: try #require(route)), handle)
+            InFlightRequest(
+                audited: .of(request, plan, on: route), connectionInfo: transport.connectionInfo(of: handle),
+                startedAt: environment.now), on: handle)
+        return (PendingAuthorization(request: request, plan: plan, route: try #require(route)), handle)
     }
 
     func status(of handle: RequestHandle) -> Int? { transport.responses[handle]?.status }
 
     /// The warnings since the last call.
     func takeWarnings() -> [String] {
-        var batch: [NodeNews] = []
+        var batch: [NodeLogEvent] = []
         events.drain(into: &batch)
         return batch.compactMap { if case .warning(let text) = $0 { text } else { nil } }
     }

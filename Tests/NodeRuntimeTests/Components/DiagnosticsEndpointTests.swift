@@ -11,7 +11,9 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct DiagnosticsEndpointTests {
-    private func makeEndpoint(_ harness: ComponentHarness, stats: [any Judged] = []) -> DiagnosticsEndpoint {
+    private func makeEndpoint(_ harness: ComponentHarness, stats: [any DiagnosticCheck] = [])
+        -> DiagnosticsEndpoint
+    {
         let (environment, core, services) = (harness.environment, harness.core, harness.services)
         let sources = DiagnosticsCollector.Sources(
             process: { stats }, replica: { [] }, watchers: { (0, 0) }, rejectedConnections: { 0 },
@@ -36,7 +38,7 @@ import Testing
 
     @Test func `the findings of a source reach the client`() throws {
         let harness = try ComponentHarness()
-        let endpoint = makeEndpoint(harness, stats: [ClockFigures(correction: .seconds(3_600))])
+        let endpoint = makeEndpoint(harness, stats: [ClockStats(correction: .seconds(3_600))])
         let (_, handle) = try harness.request(.get, "/doctor")
         endpoint.serve(RequestTraits(), on: handle)
         #expect(harness.transport.text(of: handle).contains("clock_wrong"))

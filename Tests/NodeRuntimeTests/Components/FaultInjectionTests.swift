@@ -17,7 +17,7 @@ import Wire
 
     init() throws {
         harness = try ComponentHarness(members: 2)
-        peer = harness.environment.roster.peers[0].id
+        peer = harness.environment.memberList.peers[0].id
         let control = FaultControl()
         injector = FaultInjector(
             environment: harness.environment, core: harness.core, peerChannel: harness.peers, control: control
@@ -59,7 +59,7 @@ import Wire
         let handle = try setFault(#"{"block":true}"#)
         let order = try #require(harness.peers.requests.first)
         #expect(order.url.hasSuffix("/peer/faults") && harness.status(of: handle) == nil)
-        #expect(endpoint.handleReport(.answered(peer: peer, batch: order.batch, status: 200, body: [])))
+        #expect(endpoint.handleReport(.responded(peer: peer, batch: order.batch, status: 200, body: [])))
         #expect(harness.transport.text(of: handle).contains(#"["n1","n2"]"#))
     }
 

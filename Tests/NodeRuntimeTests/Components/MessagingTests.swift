@@ -58,7 +58,7 @@ import Wire
 
     @Test func `a message stays in the inbox until it is acknowledged`() throws {
         try send("hello", to: "n1")
-        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).note
+        let message = try #require(harness.services.inboxes["n1"].first(1, channel: nil).first).content
         #expect(message.body == Array("hello".utf8) && reader.depth(of: "n1") == 1)
         #expect(harness.services.outbox.record(message.id)?.isFinal == false)
         #expect(reader.acknowledge(message.id.description, of: "n1", andAllBefore: false) == 1)
@@ -77,7 +77,7 @@ import Wire
     @Test func `only messages for local inboxes are stored`() {
         for recipient in ["", "nobody"] {
             receiver.deliver(
-                Note(
+                InboxMessage(
                     sender: "n2", recipient: recipient, channel: "c", id: harness.core.nextRequestID(),
                     body: [1]))
         }

@@ -17,39 +17,41 @@ private final class RunningNode {
     private let mailbox: Mailbox<NodeInput>
     private var diskThread: OwnedThread?
 
-    init(in directory: Folder) throws {
+    init(in directory: TemporaryDirectory) throws {
         var configuration = NodeConfiguration(
             name: "n1", listen: "127.0.0.1:0", dataDirectory: directory.path + "/data",
             members: [("n1", "http://127.0.0.1:21901")])
         configuration.enablesFaults = true
-        let gate = Gate(configuration, try PeerKeyring(name: "n1", keys: []))
+        let gate = ConnectionAdmission(configuration, try PeerKeyring(name: "n1", keys: []))
         var server = try makeServer(configuration, HTTP.Limits(), gate, nil) { _ in }
         address = "\(server.boundAddress)"
         let poller = try Poller()
         try server.register(with: poller)
         mailbox = try Mailbox(capacity: 1_024)
-        try poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        try poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
         diskQueue = try Mailbox(capacity: 1_024)
 
-        let roster = try Roster(configuration)
-        var restored = try createReplica(configuration, roster)
-        let environment = NodeEnvironment(configuration: configuration, roster: roster) { _ in }
-        let eligibility = Entitlement(
-            own: roster.own, peers: [], standing: restored.standing, newDisk: restored.newDisk,
+        let memberList = try MemberList(configuration)
+        var restored = try createReplica(configuration, memberList)
+        let environment = NodeEnvironment(configuration: configuration, memberList: memberList) { _ in }
+        let eligibility = VoteEligibility(
+            localID: memberList.localID, peers: [], voterState: restored.voterState,
+            newDisk: restored.newDisk,
             at: Clock.now())
         let core = ReplicaCore(
             environment: environment, replica: restored.takeReplica(), eligibility: eligibility, seed: 1)
         let process = ProcessResources(
             gate: gate, http: HTTPTransport(environment: environment, server: server, inbound: []),
-            datagrams: Datagrams(
+            datagrams: DatagramTransport(
                 socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
-            peerChannel: FakePeerChannel(), resolver: try AddressFinder(for: [], report: { _, _, _ in true }),
+            peerChannel: FakePeerChannel(),
+            resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             faultControl: FaultControl(),
             mailbox: mailbox, diskQueue: diskQueue, checkpointQueue: try Mailbox(capacity: 64),
             longReadQueue: try Mailbox(capacity: 4),
             passwordQueue: try Mailbox(capacity: 4), backupQueue: try Mailbox(capacity: 4), auditFile: nil,
             serverSecrets: nil,
-            secretFiles: nil, machineToken: nil, persistedLevel: restored.folder.level, backupWriter: 0,
+            secretFiles: nil, machineToken: nil, persistedLevel: restored.directory.level, backupWriter: 0,
             processID: 1)
         loop = NodeLoop(core: core, process: process, poller: poller, signals: try SignalSource([]))
         diskThread = try startThread(
@@ -72,10 +74,10 @@ private final class RunningNode {
         while !received.contains(marker) {
             try #require(Clock.now() < deadline, "received only: \(received)")
             // An idle loop would wait without a deadline, and the test would hang instead of failing.
-            mailbox.bell.ring()
+            mailbox.wakeup.signal()
             loop.turn()
             let transfer = buffer.withUnsafeMutableBytes { socket.receive(into: $0) }
-            if case .moved(let count) = transfer {
+            if case .transferred(let count) = transfer {
                 received += String(decoding: buffer[..<count], as: UTF8.self)
             }
         }
@@ -88,7 +90,7 @@ private final class RunningNode {
     private static let get = "GET /kv/greeting HTTP/1.1\r\nHost: n1\r\n\r\n"
 
     @Test func `a pipelined get sees the put before it`() throws {
-        let directory = try Folder()
+        let directory = try TemporaryDirectory()
         let node = try RunningNode(in: directory)
         let client = try Descriptor.connected(to: node.address)
         let received = try node.exchange(Self.put + Self.get, on: client, until: "hello")
@@ -97,7 +99,7 @@ private final class RunningNode {
     }
 
     @Test func `the loop and its components are released, even with open streams`() throws {
-        let directory = try Folder()
+        let directory = try TemporaryDirectory()
         weak var environment: NodeEnvironment?
         var clients: [Int32] = []
         defer { for client in clients { _ = Descriptor(owning: client) } }

@@ -16,13 +16,13 @@ import Testing
             environment: harness.environment, core: harness.core, transport: harness.transport,
             callers: Callers(),
             accounting: harness.transport, responder: harness.services.responder)
-        let token = NewToken { ($0.id, $0.digest) = ("t0", Sealed([1])) }
-        harness.commit(.act(FoundAccess { ($0.user, $0.token) = ("root", token) }))
+        let token = NewToken { ($0.id, $0.digest) = ("t0", Redacted([1])) }
+        harness.commit(.act(BootstrapAccess { ($0.user, $0.token) = ("root", token) }))
     }
 
-    private func setLimits(_ configure: (inout UseLimits) -> Void) {
-        var action = PutLimits()
-        action.limits.user = UseLimits.everybody
+    private func setLimits(_ configure: (inout RateLimits) -> Void) {
+        var action = PutRateLimits()
+        action.limits.user = RateLimits.defaultUser
         configure(&action.limits)
         harness.commit(.act(action), as: "root")
     }

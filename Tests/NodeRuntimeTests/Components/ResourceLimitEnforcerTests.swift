@@ -11,7 +11,7 @@ import Testing
 @Suite struct ResourceLimitEnforcerTests {
     private final class Probe {
         var usedMemory = 10 << 20
-        var published: Shortage?
+        var published: ResourcePressure?
     }
 
     private let harness: ComponentHarness
@@ -34,7 +34,7 @@ import Testing
     }
 
     private func check() {
-        harness.advance(by: RoomWatch.pause)
+        harness.advance(by: ResourceMonitor.checkInterval)
         harness.scheduler.run(.wake)
     }
 
@@ -61,11 +61,11 @@ import Testing
     }
 
     @Test func `a peer's shortage counts until its report expires`() {
-        let shortage = Shortage(kind: .memory, node: "n2", present: 99 << 20, bound: 100 << 20)
+        let shortage = ResourcePressure(kind: .memory, node: "n2", current: 99 << 20, threshold: 100 << 20)
         resources.recordPeerStatus(Array(shortage.query.utf8), from: NodeID(2))
         check()
         #expect(resources.shortage?.node == "n2" && !put())
-        harness.advance(by: RoomWatch.memory)
+        harness.advance(by: ResourceMonitor.reportTTL)
         check()
         #expect(resources.shortage == nil && put())
     }

@@ -23,7 +23,7 @@ package struct TakeBackup: ParsableCommand {
         try Self.rejectTerminal(file)
         var client = try connection.client(waiting: .seconds(60))
         let saved = try Self.save(file, stale: stale, &client)
-        if connection.json, !OutputFile.isStandardOutput(file) { return printAnswer(saved.answer.body) }
+        if connection.json, !OutputFile.isStandardOutput(file) { return printResponse(saved.answer.body) }
         OutputFile.report("\(saved.size) bytes as of revision \(saved.revision)", beside: file)
     }
 
@@ -35,42 +35,42 @@ package struct TakeBackup: ParsableCommand {
     /// Creates a snapshot on a node and downloads it to a file, which appears once it is complete.
     package static func save(
         _ file: String, stale: Bool, _ client: inout ClusterClient<CurlTransport>,
-        telling progress: Progress = Progress()
-    ) throws -> (size: UInt64, revision: UInt64, answer: Answer) {
-        var make = Call("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
+        progress: ProgressReporter = ProgressReporter()
+    ) throws -> (size: UInt64, revision: UInt64, answer: ParleyResponse) {
+        var request = ParleyRequest("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
         // At worst, a retry takes the newest snapshot twice.
-        make.mayRepeat = true
+        request.isIdempotent = true
         var progress = progress
-        defer { progress.end() }
-        let answer = try progress.during("waiting for a snapshot") { () throws(CommandFailure) in
-            try calling { () throws(ClientError) in try client.succeed(make) }
+        defer { progress.finish() }
+        let response = try progress.during("waiting for a snapshot") { () throws(CommandFailure) in
+            try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
         }
-        let json = try calling { () throws(ClientError) in try answer.json() }
+        let json = try withClientErrors { () throws(ClientError) in try response.json() }
         guard let id = json.text("id"), let size = json.number("size"), let revision = json.number("revision")
         else {
             throw CommandFailure(
-                .failure, "the response of \(answer.endpoint) does not identify the snapshot")
+                .failure, "the response of \(response.endpoint) does not identify the snapshot")
         }
-        let purpose = "cannot write \(Terminal.printable(file.rawBytes))"
-        var output = try system(purpose) { () throws(SystemError) in try OutputFile(file) }
+        let context = "cannot write \(Terminal.printable(file.rawBytes))"
+        var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(file) }
         var (offset, checksum) = (UInt64(0), UInt32(0))
         while offset < size {
             progress.show("saved", Int(offset), of: Int(size))
-            let piece = try piece(of: id, from: offset, at: answer.endpoint, &client)
-            try system(purpose) { () throws(SystemError) in try output.write(piece) }
-            checksum = CRC32C.checksum(piece, continuing: checksum)
-            offset += UInt64(piece.count)
+            let chunk = try downloadChunk(of: id, from: offset, at: response.endpoint, &client)
+            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
+            checksum = CRC32C.checksum(chunk, continuing: checksum)
+            offset += UInt64(chunk.count)
         }
-        let wanted = json.text("crc32c")
-        guard wanted == nil || wanted == hexadecimal(UInt64(checksum), digits: 8) else {
+        let expected = json.text("crc32c")
+        guard expected == nil || expected == hexadecimal(UInt64(checksum), digits: 8) else {
             throw CommandFailure(.failure, "the downloaded backup failed its checksum; try again")
         }
-        try system(purpose) { () throws(SystemError) in try output.finish() }
-        return (size, revision, answer)
+        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+        return (size, revision, response)
     }
 
     /// Downloads the chunk at `offset`, retrying a few times if the node fails.
-    private static func piece(
+    private static func downloadChunk(
         of id: String, from offset: UInt64, at endpoint: Endpoint,
         _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> [UInt8] {
@@ -78,12 +78,13 @@ package struct TakeBackup: ParsableCommand {
         var reason = ""
         for attempt in 0..<5 {
             if attempt > 0 { usleep(200_000 << attempt) }
-            let call = Call("GET", "/snapshots/\(id)", fields: [("Range", range)])
-            switch client.askWithRetries(call, at: endpoint) {
-            case .answered(let answer) where answer.status == 206 && !answer.body.isEmpty: return answer.body
-            case .answered(let answer) where answer.status < 500:
-                throw CommandFailure(.refused(Problem(answer)))
-            case .answered(let answer): reason = Problem(answer).description
+            let request = ParleyRequest("GET", "/snapshots/\(id)", headers: [("Range", range)])
+            switch client.sendWithRetries(request, to: endpoint) {
+            case .answered(let response) where response.status == 206 && !response.body.isEmpty:
+                return response.body
+            case .answered(let response) where response.status < 500:
+                throw CommandFailure(.refused(Problem(response)))
+            case .answered(let response): reason = Problem(response).description
             case .failed(let text, _): reason = text
             }
         }

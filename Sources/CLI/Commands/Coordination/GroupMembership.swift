@@ -14,97 +14,104 @@ struct GroupMembership: ~Copyable {
     private let path: String
     private let worker: String
     private let lease: String
-    private let timeToLive: Instant.Span
+    private let timeToLive: Instant.TimeAmount
     private let signals: SignalSource
     private var client: ClusterClient<CurlTransport>
     /// The generation of the last printed assignment.
     private var generation: UInt64 = 0
     /// When the last successful lease renewal was sent.
-    private var renewed: Instant
+    private var renewedAt: Instant
     /// When the last successful assignment poll was sent.
-    private var looked: Instant
+    private var polledAt: Instant
     /// How long the member may keep working on a revoked partition. The revocation may have happened right
     /// after the last poll.
-    private var revocation = Instant.Span.zero
+    private var revocation = Instant.TimeAmount.zero
     /// Whether another process has taken over the name.
     private var isFenced = false
 
     /// Joins the group, prints the member's assignments, and keeps the membership alive.
-    static func run(_ call: Call, path: String, worker: String, _ connection: ClientOptions) throws {
-        let signals = try system("cannot set up signal handling") { () throws(SystemError) in
+    static func run(_ request: ParleyRequest, path: String, worker: String, _ connection: ClientOptions)
+        throws
+    {
+        let signals = try withSystemErrors("cannot set up signal handling") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp])
         }
         var client = try connection.client()
         if let lease = try lease(of: worker, in: path, &client) {
-            var rival = Rival(name: worker, lease: lease)
-            while try rival.isThere(&client) {
-                usleep(UInt32(Rival.pause.microseconds))
+            var holder = CurrentHolder(name: worker, lease: lease)
+            while try holder.hasLease(&client) {
+                usleep(UInt32(CurrentHolder.pollInterval.microseconds))
                 if let signal = signals.next() { throw ExitCode(128 + signal.number) }
             }
         }
-        let asked = Clock.now()
+        let requestedAt = Clock.now()
         // With the key a retry gets the first response, so 200 means that the member is another process.
-        var call = call
+        var request = request
         let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
-        call.fields.append(("Idempotency-Key", key))
-        let answer = try calling { [call] () throws(ClientError) in try client.succeed(call) }
-        guard answer.status == 201 else {
-            throw CommandFailure(.notHad, "another process has the name \(worker)")
+        request.headers.append(("Idempotency-Key", key))
+        let response = try withClientErrors { [request] () throws(ClientError) in
+            try client.sendChecked(request)
         }
-        guard let json = try? JSONValue(parsing: answer.body), let lease = json.text("lease"),
+        guard response.status == 201 else {
+            throw CommandFailure(.notAcquired, "another process has the name \(worker)")
+        }
+        guard let json = try? JSONValue(parsing: response.body), let lease = json.text("lease"),
             let milliseconds = json.number("ttl_ms")
         else { throw CommandFailure(.failure, "the response is malformed") }
         var membership = GroupMembership(
-            path, worker, lease, .milliseconds(Int(milliseconds)), since: asked, signals,
-            ClusterClient(endpoints: client.endpoints, timeout: client.timeout, carrier: CurlTransport()))
-        let first = try calling { () throws(ClientError) in try membership.look(wait: nil) }
-        try membership.keep(first)
+            path, worker, lease, .milliseconds(Int(milliseconds)), since: requestedAt, signals,
+            ClusterClient(endpoints: client.endpoints, timeout: client.timeout, transport: CurlTransport()))
+        let first = try withClientErrors { () throws(ClientError) in try membership.pollAssignment(wait: nil)
+        }
+        try membership.maintain(first)
     }
 
     /// Returns the lease of an existing member with this name.
     private static func lease(
         of worker: String, in path: String, _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> String? {
-        let answer = try calling { () throws(ClientError) in try client.perform(Call("GET", path)) }
-        guard answer.status == 200 else { return nil }
-        let json = try calling { () throws(ClientError) in try answer.json() }
+        let response = try withClientErrors { () throws(ClientError) in
+            try client.perform(ParleyRequest("GET", path))
+        }
+        guard response.status == 200 else { return nil }
+        let json = try withClientErrors { () throws(ClientError) in try response.json() }
         return json.items("members")?.first { $0.text("worker") == worker }?.text("lease")
     }
 
     private init(
-        _ path: String, _ worker: String, _ lease: String, _ timeToLive: Instant.Span,
-        since asked: Instant, _ signals: consuming SignalSource, _ client: ClusterClient<CurlTransport>
+        _ path: String, _ worker: String, _ lease: String, _ timeToLive: Instant.TimeAmount,
+        since requestedAt: Instant, _ signals: consuming SignalSource, _ client: ClusterClient<CurlTransport>
     ) {
         (self.path, self.worker, self.lease, self.timeToLive) = (path, worker, lease, timeToLive)
-        (renewed, looked) = (asked, asked)
+        (renewedAt, polledAt) = (requestedAt, requestedAt)
         self.signals = signals
         self.client = client
     }
 
     /// Prints each new assignment until the program is interrupted, then leaves the group. Throws if the
     /// membership has ended or may have ended.
-    private mutating func keep(_ first: [UInt8]?) throws {
-        var news = first
+    private mutating func maintain(_ first: [UInt8]?) throws {
+        var assignment = first
         var outage = OutageReporter()
         while !isFenced, signals.next() == nil {
             // A closed pipe means that the consumer of the partitions is gone, so leave. After any other
             // write error it may still be working, so throw and let the membership expire.
-            if let line = news, try !Terminal.offer(withLineEnd(line)) { break }
-            news = nil
+            if let line = assignment, try !Terminal.tryWrite(withTrailingNewline(line)) { break }
+            assignment = nil
             do throws(ClientError) {
                 let now = Clock.now()
-                if now >= renewed + .milliseconds(Int(timeToLive.milliseconds / 3)) {
+                if now >= renewedAt + .milliseconds(Int(timeToLive.milliseconds / 3)) {
                     _ = try client.renew(lease: lease)
-                    renewed = now
+                    renewedAt = now
                 }
                 // Short enough to handle signals in between, and for one endpoint's share of the timeout.
                 let share = client.timeout.milliseconds / Int64(client.endpoints.count)
-                news = try look(wait: max(1, min(share / 2, 1_000)))
+                assignment = try pollAssignment(wait: max(1, min(share / 2, 1_000)))
                 outage.succeeded()
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
                 // A partition may have been revoked right after the last poll.
-                guard Clock.now() < min(renewed + timeToLive, looked + revocation) else {
+                guard Clock.now() < min(renewedAt + timeToLive, polledAt + revocation) else {
                     throw CommandFailure(error)
                 }
                 outage.failed(error)
@@ -115,30 +122,30 @@ struct GroupMembership: ~Copyable {
             throw CommandFailure(.notFound, "another process has joined as \(worker): all work must stop")
         }
         // Leaving by name could remove a successor.
-        _ = try calling { () throws(ClientError) in try client.revoke(lease: lease) }
+        _ = try withClientErrors { () throws(ClientError) in try client.revoke(lease: lease) }
     }
 
     /// Polls for the assignment; nil if it is unchanged. With `wait`, in milliseconds, the node responds as
     /// soon as it changes.
-    private mutating func look(wait: Int64?) throws(ClientError) -> [UInt8]? {
-        let asked = Clock.now()
-        let call = Call(
+    private mutating func pollAssignment(wait: Int64?) throws(ClientError) -> [UInt8]? {
+        let requestedAt = Clock.now()
+        let request = ParleyRequest(
             "GET", path + "/assignment",
             query: [("worker", worker), ("after", "\(generation)")]
                 + (wait.map { [("wait", "\($0)ms")] } ?? []))
-        let answer = try client.succeed(call)
-        guard let json = try? JSONValue(parsing: answer.body), let next = json.number("generation"),
+        let response = try client.sendChecked(request)
+        guard let json = try? JSONValue(parsing: response.body), let next = json.number("generation"),
             let revocation = json.number("revocation_ms")
         else { return nil }
         // Older nodes do not name the lease, and never replace a member.
         isFenced = json.text("lease").map { $0 != lease } ?? false
         guard !isFenced else { return nil }
-        looked = asked
+        polledAt = requestedAt
         self.revocation = .milliseconds(Int(revocation))
         // Leave time to try another node before all work must stop.
         client.timeout = .milliseconds(Int(min(timeToLive.milliseconds, Int64(revocation)) / 3))
         guard next > generation else { return nil }
         generation = next
-        return answer.body
+        return response.body
     }
 }

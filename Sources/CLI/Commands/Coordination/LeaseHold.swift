@@ -6,7 +6,7 @@ import Platform
 import Primitives
 
 /// Keeps a lease alive while this program or a command runs.
-struct LeaseHold: ParsableCommand, TakesBytes {
+struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     static let configuration = CommandConfiguration(
         commandName: "hold",
         abstract: "Hold a lease and its keys until this program or a command exits.",
@@ -26,11 +26,11 @@ struct LeaseHold: ParsableCommand, TakesBytes {
             it. After a crash, it waits until the earlier lease has expired.
             """)
 
-    @OptionGroup var options: LeaseWishOptions
+    @OptionGroup var options: LeaseGrantOptions
     @Option(help: ArgumentHelp("A key to attach to the lease; may be repeated.", valueName: "key=value"))
     var put: [String] = []
     @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
-    var grace = TimeSpan(.seconds(5))
+    var grace = DurationArgument(.seconds(5))
     @Argument(parsing: .postTerminator, help: "The command to run while the lease is held, after --.")
     var command: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -55,84 +55,94 @@ struct LeaseHold: ParsableCommand, TakesBytes {
     }
 
     func run() throws {
-        var keeper = try Keeper(try connection.client(), timeToLive: options.ttl.span)
-        let guardian = command.isEmpty ? nil : try startGuardian()
+        var keepAlive = try KeepAlive(try connection.client(), timeToLive: options.ttl.span)
+        let reaper = command.isEmpty ? nil : try startReaper()
         let items = try items()
-        for item in items { try keeper.waitUntilFree(item.key, item.name) }
-        let asked = Clock.now()
-        let lease = try calling { () throws(ClientError) in try keeper.client.grant(options.wish) }
-        keeper.begin(since: asked, isUrgent: guardian != nil)
+        for item in items { try keepAlive.waitUntilFree(item.key, item.name) }
+        let requestedAt = Clock.now()
+        let lease = try withClientErrors { () throws(ClientError) in
+            try keepAlive.client.grant(options.leaseOptions)
+        }
+        keepAlive.begin(since: requestedAt, isUrgent: reaper != nil)
         var code: Int32 = 0
         do {
-            for item in items { try enter(item, under: lease.id, &keeper) }
-            if let guardian {
-                code = try runCommand(lease.id, &keeper, guardian)
+            for item in items { try create(item, under: lease.id, &keepAlive) }
+            if let reaper {
+                code = try runCommand(lease.id, &keepAlive, reaper)
             } else {
-                try hold(lease, &keeper)
+                try hold(lease, &keepAlive)
             }
         } catch {
             // Clean up after any failure. If the revocation fails too, the lease expires.
-            _ = try? keeper.client.revoke(lease: lease.id)
+            _ = try? keepAlive.client.revoke(lease: lease.id)
             throw error
         }
-        _ = try calling { () throws(ClientError) in try keeper.client.revoke(lease: lease.id) }
+        _ = try withClientErrors { () throws(ClientError) in try keepAlive.client.revoke(lease: lease.id) }
         if code != 0 { throw ExitCode(code) }
     }
 
-    private func enter(_ item: Item, under lease: String, _ keeper: inout Keeper) throws(CommandFailure) {
+    private func create(_ item: Item, under lease: String, _ keepAlive: inout KeepAlive)
+        throws(CommandFailure)
+    {
         do throws(ClientError) {
-            _ = try keeper.client.put(item.key, item.value, if: .absent, under: .existing(lease))
+            _ = try keepAlive.client.put(item.key, item.value, if: .absent, under: .existing(lease))
         } catch {
             if case .refused(let problem) = error, problem.status == 412 {
-                throw CommandFailure(.notHad, "another process created \(item.name) first")
+                throw CommandFailure(.notAcquired, "another process created \(item.name) first")
             }
             throw CommandFailure(error)
         }
     }
 
-    private func hold(_ lease: LeaseReport, _ keeper: inout Keeper) throws(CommandFailure) {
-        try tell(connection.json ? lease.body : Terminal.printable(lease.id.rawBytes).rawBytes)
+    private func hold(_ lease: LeaseInfo, _ keepAlive: inout KeepAlive) throws(CommandFailure) {
+        try printLine(connection.json ? lease.body : Terminal.printable(lease.id.rawBytes).rawBytes)
         while true {
-            keeper.pause()
-            if keeper.stopSignal() != nil { return }
-            var news: [UInt8]?
-            try keeper.keep { client throws(ClientError) in news = try client.renew(lease: lease.id).body }
-            if connection.json, let news { try tell(news) }
+            keepAlive.pause()
+            if keepAlive.stopSignal() != nil { return }
+            var body: [UInt8]?
+            try keepAlive.renewIfDue { client throws(ClientError) in
+                body = try client.renew(lease: lease.id).body
+            }
+            if connection.json, let body { try printLine(body) }
         }
     }
 
-    private func tell(_ line: [UInt8]) throws(CommandFailure) { try Terminal.offer(withLineEnd(line)) }
+    private func printLine(_ line: [UInt8]) throws(CommandFailure) {
+        try Terminal.tryWrite(withTrailingNewline(line))
+    }
 
     private func runCommand(
-        _ lease: String, _ keeper: inout Keeper, _ guardian: Guardian
+        _ lease: String, _ keepAlive: inout KeepAlive, _ reaper: ProcessReaper
     ) throws(CommandFailure) -> Int32 {
-        let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: keeper.client.endpoints)
-        let end = keeper.run(
-            command, environment: environment, grace: grace.span, guardian: guardian,
+        let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: keepAlive.client.endpoints)
+        let end = keepAlive.run(
+            command, environment: environment, grace: grace.span, reaper: reaper,
             keeping: "lease \(lease)"
         ) { client throws(ClientError) in _ = try client.renew(lease: lease) }
-        guard case .ended(let code) = end else {
+        guard case .exited(let code) = end else {
             throw CommandFailure(.lost, "the lease was lost, and the command stopped")
         }
         return code
     }
 }
 
-extension Keeper {
+extension KeepAlive {
     /// Waits until a key left by an earlier process has expired. Throws if its owner is still alive.
     fileprivate mutating func waitUntilFree(_ key: [UInt8], _ name: String) throws {
-        while let found = try calling({ () throws(ClientError) in try client.get(key, metadata: true) }) {
+        while let found = try withClientErrors({ () throws(ClientError) in try client.get(key, metadata: true)
+            })
+        {
             guard let lease = found.metadata?.text("lease") else {
-                throw CommandFailure(.notHad, "the key \(name) already exists and has no lease")
+                throw CommandFailure(.notAcquired, "the key \(name) already exists and has no lease")
             }
-            try outlast(lease, of: name)
+            try waitForExpiry(lease, of: name)
         }
     }
 
-    private mutating func outlast(_ lease: String, of name: String) throws {
-        var rival = Rival(name: name, lease: lease)
-        while try rival.isThere(&client) {
-            pause(until: Clock.now() + Rival.pause)
+    private mutating func waitForExpiry(_ lease: String, of name: String) throws {
+        var holder = CurrentHolder(name: name, lease: lease)
+        while try holder.hasLease(&client) {
+            pause(until: Clock.now() + CurrentHolder.pollInterval)
             if let number = stopSignal() { throw ExitCode(128 + number) }
         }
     }

@@ -6,13 +6,13 @@ import Platform
 
 /// Runs a command for each change that a watch reports.
 struct ChangeRunner {
-    private let words: [String]
+    private let arguments: [String]
     private let endpoints: [Endpoint]
-    private let guardian: Guardian
+    private let reaper: ProcessReaper
 
-    init(_ words: [String], endpoints: [Endpoint]) throws(CommandFailure) {
-        (self.words, self.endpoints) = (words, endpoints)
-        guardian = try startGuardian()
+    init(_ arguments: [String], endpoints: [Endpoint]) throws(CommandFailure) {
+        (self.arguments, self.endpoints) = (arguments, endpoints)
+        reaper = try startReaper()
     }
 
     /// Runs the command for each change in a line, in order.
@@ -24,38 +24,38 @@ struct ChangeRunner {
     }
 
     private func run(_ event: String, _ change: JSONValue, _ revision: UInt64) {
-        let key = String(standingFor: change.bytes("key") ?? [])
+        let key = String(rawBytes: change.bytes("key") ?? [])
         let variables = [("PARLEY_EVENT", event), ("PARLEY_KEY", key), ("PARLEY_REVISION", "\(revision)")]
         var problem: String?
         do throws(SystemError) {
-            let ending = try run(
+            let termination = try run(
                 ChildEnvironment(variables, endpoints: endpoints), input: change.bytes("value") ?? [])
-            if ending != .exited(0) { problem = ending?.description }
+            if termination != .exited(0) { problem = termination?.description }
         } catch { problem = "\(error)" }
         guard let problem else { return }
-        Terminal.write("parley: revision \(revision): \(words[0]) \(problem)\n", to: STDERR_FILENO)
+        Terminal.write("parley: revision \(revision): \(arguments[0]) \(problem)\n", to: STDERR_FILENO)
     }
 
     private func run(
         _ environment: ChildEnvironment, input: [UInt8]
-    ) throws(SystemError) -> Ending? {
+    ) throws(SystemError) -> TerminationStatus? {
         var (command, end) = try start(environment)
         // The command need not read all of its input.
         try? Terminal.writeAll(input, to: end)
         close(end)
-        return command.look(waits: true)
+        return command.poll(waits: true)
     }
 
     /// Starts the command, and returns it with the write end of its standard input.
     private func start(
         _ environment: ChildEnvironment
-    ) throws(SystemError) -> (StartedCommand, Int32) {
+    ) throws(SystemError) -> (SupervisedCommand, Int32) {
         let pipe = try Pipe.make()
-        let end = pipe.reading.number
+        let end = pipe.readEnd.number
         // On a terminal, the command stays in the foreground process group, so that Ctrl-C reaches it.
-        let command = try StartedCommand(
-            words, environment: environment, hasOwnGroup: isatty(STDIN_FILENO) == 0, guardian: guardian
+        let command = try SupervisedCommand(
+            arguments, environment: environment, hasOwnGroup: isatty(STDIN_FILENO) == 0, reaper: reaper
         ) { actions in posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO) }
-        return (command, pipe.keepWriting())
+        return (command, pipe.takeWriteEnd())
     }
 }

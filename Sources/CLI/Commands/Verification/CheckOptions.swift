@@ -60,7 +60,7 @@ package struct CheckOptions: ParsableArguments {
                 "The number of clients, each with one operation at a time.", valueName: "number"))
         package var clients = 10
         @Option(help: ArgumentHelp("How long the clients run.", valueName: "time"))
-        package var duration = TimeSpan(.seconds(20))
+        package var duration = DurationArgument(.seconds(20))
         @Option(
             help: ArgumentHelp("Stop early after this many operations.", valueName: "number"))
         package var operations = 200_000
@@ -78,7 +78,7 @@ package struct CheckOptions: ParsableArguments {
         @Option(help: ArgumentHelp("The percentage of reads that may be stale.", valueName: "number"))
         package var stale = 20
         @Option(help: ArgumentHelp("The timeout of each operation.", valueName: "time"))
-        package var timeout = TimeSpan(.seconds(2))
+        package var timeout = DurationArgument(.seconds(2))
         @Option(help: ArgumentHelp("The random seed. (default: random)", valueName: "number"))
         package var seed: Seed?
 
@@ -122,8 +122,8 @@ package struct CheckOptions: ParsableArguments {
             output.history == nil || output.out == nil, "--history and --out exclude each other")
     }
 
-    private func check(_ holds: Bool, _ message: String) throws {
-        guard holds else { throw ValidationError(message) }
+    private func check(_ condition: Bool, _ message: String) throws {
+        guard condition else { throw ValidationError(message) }
     }
 
     package init() {}

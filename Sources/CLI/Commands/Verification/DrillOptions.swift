@@ -11,7 +11,7 @@ package struct DrillOptions: ParsableArguments {
               parley drill leader-loss
               parley drill partition --for 10s
 
-            \(DrillKind.allCases.map { "\($0.rawValue): \($0.words)." }.joined(separator: "\n"))
+            \(DrillKind.allCases.map { "\($0.rawValue): \($0.summary)." }.joined(separator: "\n"))
 
             During the drill, clients write and read through every node. The drill prints the longest time \
             without a response for each node, and verifies the history as `parley check` does. The nodes \
@@ -24,7 +24,7 @@ package struct DrillOptions: ParsableArguments {
 
     @Argument(help: "The fault to inject.") package var drill: DrillKind
     @Option(help: ArgumentHelp("How long the fault lasts, from 1s to 60s.", valueName: "time"))
-    package var `for` = TimeSpan(.seconds(5))
+    package var `for` = DurationArgument(.seconds(5))
     @Option(
         help: ArgumentHelp(
             "Any of the nodes; the others are found through them. Environment: PARLEY_ENDPOINTS. "
@@ -59,7 +59,7 @@ package enum DrillKind: String, CaseIterable, ExpressibleByArgument, Sendable {
     case handOver = "hand-over"
 
     /// A description for help texts and reports.
-    package var words: String {
+    package var summary: String {
         switch self {
         case .leaderLoss: "the leader is paused, which looks like a crash to the other nodes"
         case .followerLoss: "a follower is paused"

@@ -6,25 +6,25 @@ import Primitives
 import Synchronization
 
 /// A buffer that keeps the last bytes appended to it.
-struct Tail {
+struct TailBuffer {
     private let limit: Int
     private var bytes: [UInt8] = []
     /// Whether earlier bytes were dropped.
-    private(set) var isCut = false
+    private(set) var isTruncated = false
 
     init(limit: Int) { self.limit = limit }
 
     mutating func append(_ more: some Collection<UInt8>) {
         bytes.append(contentsOf: more)
-        if bytes.count > limit { isCut = true }
+        if bytes.count > limit { isTruncated = true }
         // Trim only occasionally, to amortize the copying.
         if bytes.count > 2 * limit { bytes.removeFirst(bytes.count - limit) }
     }
 
     /// Returns the last bytes, up to the given count, starting at a UTF-8 character boundary.
-    func end(_ most: Int = .max) -> [UInt8] {
-        let end = bytes.suffix(min(limit, most))
-        guard end.count < bytes.count || isCut else { return bytes }
+    func suffix(_ maxCount: Int = .max) -> [UInt8] {
+        let end = bytes.suffix(min(limit, maxCount))
+        guard end.count < bytes.count || isTruncated else { return bytes }
         let rest = end.prefix(3).prefix { $0 & 0xc0 == 0x80 }.count
         return Array(end.dropFirst(rest))
     }
@@ -32,30 +32,30 @@ struct Tail {
 
 /// A command that gets a task's payload on standard input, and whose output is captured.
 struct TaskProcess: ~Copyable {
-    var command: StartedCommand
+    var command: SupervisedCommand
     /// The end of the command's standard output.
-    private(set) var output = Tail(limit: TaskReport.resultBytes)
+    private(set) var output = TailBuffer(limit: TaskReport.maxResultBytes)
     /// The end of the command's standard error, which is also forwarded.
-    private(set) var errors = Tail(limit: TaskReport.reasonBytes)
+    private(set) var errors = TailBuffer(limit: TaskReport.maxReasonBytes)
     private var input: Descriptor?
     private var payload: ArraySlice<UInt8>
     private var outputEnd: Descriptor?
     private var errorEnd: Descriptor?
 
     /// Held while creating pipes and spawning, so that another thread's child does not inherit the pipes.
-    private static let starting = Mutex<Void>(())
+    private static let spawnLock = Mutex<Void>(())
 
     /// Starts a command in a process group of its own. Its pipes wake the poller.
     static func start(
-        _ words: [String], environment: ChildEnvironment, payload: [UInt8],
-        guardian: Guardian, waking poller: borrowing Poller
+        _ arguments: [String], environment: ChildEnvironment, payload: [UInt8],
+        reaper: ProcessReaper, waking poller: borrowing Poller
     ) throws(SystemError) -> TaskProcess {
-        let (command, input, output, errors) = try start(words, environment, guardian)
+        let (command, input, output, errors) = try start(arguments, environment, reaper)
         let process = TaskProcess(
             command, payload, input: Descriptor(owning: input), output: Descriptor(owning: output),
             errors: Descriptor(owning: errors))
         for number in [input, output, errors] {
-            try attempt("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
+            try systemCall("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
         }
         try poller.add(number: input, token: 1, for: .write)
         try poller.add(number: output, token: 1, for: .read)
@@ -64,7 +64,7 @@ struct TaskProcess: ~Copyable {
     }
 
     private init(
-        _ command: StartedCommand, _ payload: [UInt8], input: consuming Descriptor,
+        _ command: SupervisedCommand, _ payload: [UInt8], input: consuming Descriptor,
         output: consuming Descriptor, errors: consuming Descriptor
     ) {
         self.command = command
@@ -75,26 +75,26 @@ struct TaskProcess: ~Copyable {
     }
 
     private static func start(
-        _ words: [String], _ environment: ChildEnvironment, _ guardian: Guardian
-    ) throws(SystemError) -> (StartedCommand, Int32, Int32, Int32) {
-        try starting.withLock { _ throws(SystemError) in
+        _ arguments: [String], _ environment: ChildEnvironment, _ reaper: ProcessReaper
+    ) throws(SystemError) -> (SupervisedCommand, Int32, Int32, Int32) {
+        try spawnLock.withLock { _ throws(SystemError) in
             let input = try Pipe.make()
             let output = try Pipe.make()
             let errors = try Pipe.make()
-            let ends = [input.reading.number, output.writing.number, errors.writing.number]
-            let command = try StartedCommand(
-                words, environment: environment, hasOwnGroup: true, guardian: guardian
+            let ends = [input.readEnd.number, output.writeEnd.number, errors.writeEnd.number]
+            let command = try SupervisedCommand(
+                arguments, environment: environment, hasOwnGroup: true, reaper: reaper
             ) { actions in
-                for (place, end) in ends.enumerated() {
-                    posix_spawn_file_actions_adddup2(&actions, end, Int32(place))
+                for (index, end) in ends.enumerated() {
+                    posix_spawn_file_actions_adddup2(&actions, end, Int32(index))
                 }
             }
-            return (command, input.keepWriting(), output.keepReading(), errors.keepReading())
+            return (command, input.takeWriteEnd(), output.takeReadEnd(), errors.takeReadEnd())
         }
     }
 
     /// Writes pending input and reads available output, without blocking.
-    mutating func move() {
+    mutating func transferData() {
         writePayload()
         var chunk = [UInt8](repeating: 0, count: 65_536)
         if let number = outputEnd?.number {

@@ -16,22 +16,22 @@ struct WorkerSettings: Sendable {
     /// The number of concurrent tasks.
     var parallel: Int
     /// How long the registration lasts without renewal.
-    var timeToLive: Instant.Span
+    var timeToLive: Instant.TimeAmount
     /// The time between SIGTERM and SIGKILL.
-    var grace: Instant.Span
+    var grace: Instant.TimeAmount
     /// The number of tasks after which the worker exits; nil for no limit.
-    var most: Int?
+    var maxTasks: Int?
     /// Whether the worker runs one task and exits with its command's exit code.
     var isOnce: Bool
     /// The idle time after which the worker exits; nil for no limit.
-    var idle: Instant.Span?
+    var idleTimeout: Instant.TimeAmount?
     var endpoints: [Endpoint]
 }
 
 /// Wakes a waiting thread.
 final class WakeUp: Sendable {
-    let bell: Bell
-    init() throws(SystemError) { bell = try Bell() }
+    let event: EventFD
+    init() throws(SystemError) { event = try EventFD() }
 }
 
 /// The state shared by a worker's threads: one handles signals, and one runs each concurrent task.
@@ -44,7 +44,7 @@ final class WorkerControl: Sendable {
 
     private struct State {
         /// The number of tasks that may still be claimed.
-        var left: Int
+        var remaining: Int
         /// The number of running task threads.
         var threads: Int
         /// The number of threads that have a task.
@@ -53,12 +53,12 @@ final class WorkerControl: Sendable {
         var failure: Failure?
         var code: Int32?
         /// The time until which the worker is certain to be registered.
-        var knownUntil = Instant.zero
+        var registeredUntil = Instant.zero
     }
 
     let settings: WorkerSettings
     /// Terminates the worker's commands if this process is killed.
-    let guardian: Guardian
+    let reaper: ProcessReaper
     /// Wakes the signal-handling thread.
     let wakeUp: WakeUp
     /// Wake the task threads, by index.
@@ -67,56 +67,56 @@ final class WorkerControl: Sendable {
 
     init(_ settings: WorkerSettings) throws(SystemError) {
         self.settings = settings
-        guardian = try Guardian()
+        reaper = try ProcessReaper()
         wakeUp = try WakeUp()
         var wakeUps: [WakeUp] = []
         for _ in 0..<settings.parallel { wakeUps.append(try WakeUp()) }
         self.wakeUps = wakeUps
-        state = Mutex(State(left: settings.most ?? .max, threads: settings.parallel))
+        state = Mutex(State(remaining: settings.maxTasks ?? .max, threads: settings.parallel))
     }
 
     /// Whether the worker has stopped starting tasks.
     var isStopping: Bool { state.withLock { $0.isStopping } }
     /// Whether all claimed tasks have been handled. Some threads may still be polling for a task.
-    var isOver: Bool { state.withLock { $0.threads == 0 || $0.isStopping && $0.busy == 0 } }
+    var isFinished: Bool { state.withLock { $0.threads == 0 || $0.isStopping && $0.busy == 0 } }
     /// Whether all task threads have exited.
-    var isQuiet: Bool { state.withLock { $0.threads == 0 } }
+    var haveThreadsExited: Bool { state.withLock { $0.threads == 0 } }
     /// The shell exit code of the last command; nil if none has run.
     var code: Int32? { state.withLock { $0.code } }
     /// The fatal error, if any.
     var failure: Failure? { state.withLock { $0.failure } }
 
     /// The time until which the worker is certain to be registered. Its claims end with its registration.
-    var knownUntil: Instant {
-        get { state.withLock { $0.knownUntil } }
-        set { state.withLock { $0.knownUntil = newValue } }
+    var registeredUntil: Instant {
+        get { state.withLock { $0.registeredUntil } }
+        set { state.withLock { $0.registeredUntil = newValue } }
     }
 
     /// Reserves one task of the remaining count. Returns false if the thread must not claim another.
-    func mayClaim() -> Bool {
+    func reserveTask() -> Bool {
         state.withLock { state in
-            guard !state.isStopping, state.left > 0 else { return false }
-            state.left -= 1
+            guard !state.isStopping, state.remaining > 0 else { return false }
+            state.remaining -= 1
             return true
         }
     }
 
     /// Records that a thread has claimed a task.
-    func begin() { state.withLock { $0.busy += 1 } }
+    func taskStarted() { state.withLock { $0.busy += 1 } }
 
     /// Records that a thread has finished its task.
-    func end(_ code: Int32?) {
+    func taskFinished(_ code: Int32?) {
         state.withLock { state in
             state.busy -= 1
             state.code = code ?? state.code
         }
-        wakeUp.bell.ring()
+        wakeUp.event.signal()
     }
 
     /// Records that a thread has exited.
-    func leave() {
+    func threadExited() {
         state.withLock { $0.threads -= 1 }
-        wakeUp.bell.ring()
+        wakeUp.event.signal()
     }
 
     /// Stops claiming tasks, and stops the running commands.
@@ -125,12 +125,12 @@ final class WorkerControl: Sendable {
             state.isStopping = true
             state.failure = state.failure ?? failure
         }
-        wakeUp.bell.ring()
+        wakeUp.event.signal()
         wakeAll()
     }
 
     /// Wakes all task threads, so that each checks whether its command has exited.
     func wakeAll() {
-        for wakeUp in wakeUps { wakeUp.bell.ring() }
+        for wakeUp in wakeUps { wakeUp.event.signal() }
     }
 }

@@ -8,16 +8,16 @@ import Primitives
 /// repeats.
 struct WorkerSlot: ~Copyable {
     /// The duration of one long poll for a task.
-    private static let wait = Instant.Span.seconds(10)
+    private static let wait = Instant.TimeAmount.seconds(10)
     /// How long to keep retrying the report of an outcome once the worker is stopping.
-    private static let patience = Instant.Span.seconds(5)
+    private static let shutdownTimeout = Instant.TimeAmount.seconds(5)
 
     private let control: WorkerControl
     private let wakeUp: WakeUp
     private var poller: Poller
     /// Claims tasks, from one node at a time.
-    private var asker: ClusterClient<CurlTransport>
-    private var place: Int
+    private var claimClient: ClusterClient<CurlTransport>
+    private var endpointIndex: Int
     /// Sends heartbeats and outcomes through any available node.
     private var client: ClusterClient<CurlTransport>
 
@@ -28,14 +28,14 @@ struct WorkerSlot: ~Copyable {
         _ = try startThread(named: "worker-\(number + 1)", owning: control) { control in
             do throws(SystemError) {
                 let poller = try Poller()
-                try poller.add(control.wakeUps[number].bell.descriptor, token: 0, for: .read)
+                try poller.add(control.wakeUps[number].event.descriptor, token: 0, for: .read)
                 var slot = WorkerSlot(number, control, poller)
                 slot.run()
             } catch {
                 control.stop(
                     .init(message: "cannot create a poller: \(error)", code: ExitStatus.failure.rawValue))
             }
-            control.leave()
+            control.threadExited()
         }
     }
 
@@ -44,18 +44,18 @@ struct WorkerSlot: ~Copyable {
         wakeUp = control.wakeUps[number]
         self.poller = poller
         let endpoints = control.settings.endpoints
-        asker = ClusterClient(
-            endpoints: endpoints, timeout: Self.wait + .seconds(3), carrier: CurlTransport())
-        client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), carrier: CurlTransport())
-        place = number % endpoints.count
+        claimClient = ClusterClient(
+            endpoints: endpoints, timeout: Self.wait + .seconds(3), transport: CurlTransport())
+        client = ClusterClient(endpoints: endpoints, timeout: .seconds(5), transport: CurlTransport())
+        endpointIndex = number % endpoints.count
     }
 
     private mutating func run() {
-        while control.mayClaim() {
+        while control.reserveTask() {
             do throws(CommandFailure) {
-                guard let (task, asked) = try claim() else { return }
-                control.begin()
-                control.end(work(on: task, since: asked))
+                guard let (task, requestedAt) = try claim() else { return }
+                control.taskStarted()
+                control.taskFinished(work(on: task, since: requestedAt))
             } catch { return control.stop(.init(message: error.message, code: error.code.rawValue)) }
         }
     }
@@ -63,33 +63,33 @@ struct WorkerSlot: ~Copyable {
     private mutating func pause(until instant: Instant) {
         var ready: [Poller.Ready] = []
         poller.wait(until: instant, into: &ready)
-        wakeUp.bell.silence()
+        wakeUp.event.reset()
     }
 
     /// Returns a new idempotency key.
-    private func newKey() -> String {
+    private func newIdempotencyKey() -> String {
         "worker-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
     }
 
-    private func tell(_ text: String) { Terminal.write("parley: \(text)\n", to: STDERR_FILENO) }
+    private func log(_ text: String) { Terminal.write("parley: \(text)\n", to: STDERR_FILENO) }
 
     // MARK: Claiming
 
     /// Returns the next task and the earliest time at which its claim can have started; nil if the worker is
     /// stopping or idle.
-    private mutating func claim() throws(CommandFailure) -> (TaskHandout, since: Instant)? {
-        let end = settings.idle.map { Clock.now() + $0 } ?? .never
+    private mutating func claim() throws(CommandFailure) -> (TaskClaim, since: Instant)? {
+        let end = settings.idleTimeout.map { Clock.now() + $0 } ?? .never
         while !control.isStopping {
-            let (asked, key) = (Clock.now(), newKey())
-            let wait = end == .never ? Self.wait : min(Self.wait, max(.zero, end - asked))
+            let (requestedAt, key) = (Clock.now(), newIdempotencyKey())
+            let wait = end == .never ? Self.wait : min(Self.wait, max(.zero, end - requestedAt))
             // Keep the same key until a node responds, because a task may already have been claimed.
             while true {
-                switch try ask(wait, key) {
-                case .task(let task): return (task, asked)
+                switch try requestTask(wait, key) {
+                case .task(let task): return (task, requestedAt)
                 case .none where Clock.now() >= end: return nil
                 case .none: break
                 case .open:
-                    place = (place + 1) % settings.endpoints.count
+                    endpointIndex = (endpointIndex + 1) % settings.endpoints.count
                     if control.isStopping { return nil }
                     pause(until: Clock.now() + .milliseconds(100))
                     continue
@@ -100,11 +100,13 @@ struct WorkerSlot: ~Copyable {
         return nil
     }
 
-    private mutating func ask(_ wait: Instant.Span, _ key: String) throws(CommandFailure) -> TaskAnswer {
+    private mutating func requestTask(_ wait: Instant.TimeAmount, _ key: String) throws(CommandFailure)
+        -> TaskClaimResult
+    {
         let (name, kinds) = (settings.name, settings.kinds)
-        let endpoint = asker.endpoints[place]
-        return try calling { () throws(ClientError) in
-            try asker.claimTask(for: name, kinds: kinds, wait: wait, key: key, at: endpoint)
+        let endpoint = claimClient.endpoints[endpointIndex]
+        return try withClientErrors { () throws(ClientError) in
+            try claimClient.claimTask(for: name, kinds: kinds, wait: wait, idempotencyKey: key, at: endpoint)
         }
     }
 
@@ -112,12 +114,12 @@ struct WorkerSlot: ~Copyable {
 
     /// Runs the command and reports the outcome. Returns its shell exit code, or nil if it did not run to
     /// completion.
-    private mutating func work(on task: TaskHandout, since asked: Instant) -> Int32? {
-        var hold = Hold(task, since: asked)
-        client.timeout = min(max(hold.interval, .milliseconds(200)), .seconds(5))
+    private mutating func work(on task: TaskClaim, since requestedAt: Instant) -> Int32? {
+        var claimState = Claim(task, since: requestedAt)
+        client.timeout = min(max(claimState.interval, .milliseconds(200)), .seconds(5))
         // If the response was delayed, the claim may already have expired.
-        if let reason = keep(&hold) {
-            tell("\(task.id) was lost: \(reason)")
+        if let reason = heartbeatIfDue(&claimState) {
+            log("\(task.id) was lost: \(reason)")
             return ExitStatus.lost.rawValue
         }
         let variables = [
@@ -128,108 +130,110 @@ struct WorkerSlot: ~Copyable {
         do throws(SystemError) {
             var process = try TaskProcess.start(
                 settings.command, environment: ChildEnvironment(variables, endpoints: settings.endpoints),
-                payload: task.payload, guardian: control.guardian, waking: poller)
-            return follow(&process, &hold)
+                payload: task.payload, reaper: control.reaper, waking: poller)
+            return supervise(&process, &claimState)
         } catch {
             // The command would fail to start for every other task too.
             _ = report(.release, of: task)
-            control.stop(.init(message: "\(settings.command[0]): \(error)", code: error.shellCode))
+            control.stop(.init(message: "\(settings.command[0]): \(error)", code: error.shellExitCode))
             return nil
         }
     }
 
-    private mutating func follow(_ process: inout TaskProcess, _ hold: inout Hold) -> Int32? {
-        let task = hold.task
+    private mutating func supervise(_ process: inout TaskProcess, _ claimState: inout Claim) -> Int32? {
+        let task = claimState.task
         var isLost = false
-        var ending = process.command.look()
-        while ending == nil {
-            let next = process.command.isStopping ? process.command.killAt : hold.renewAt
+        var termination = process.command.poll()
+        while termination == nil {
+            let next = process.command.isStopping ? process.command.killAt : claimState.renewAt
             // Poll at least once a second: the thread that handles SIGCHLD may be blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
-            process.move()
-            ending = process.command.look()
-            guard ending == nil, !process.command.isStopping else { continue }
+            process.transferData()
+            termination = process.command.poll()
+            guard termination == nil, !process.command.isStopping else { continue }
             if control.isStopping {
                 process.command.stop(after: settings.grace)
-            } else if let reason = keep(&hold) {
-                tell("\(task.id) was lost: \(reason)")
+            } else if let reason = heartbeatIfDue(&claimState) {
+                log("\(task.id) was lost: \(reason)")
                 isLost = true
                 process.command.stop(after: settings.grace)
             }
         }
-        process.move()
-        guard let ending, !isLost else { return ExitStatus.lost.rawValue }
+        process.transferData()
+        guard let termination, !isLost else { return ExitStatus.lost.rawValue }
         if process.command.isStopping {
             _ = report(.release, of: task)
             return nil
         }
-        if ending == .exited(0) {
-            if process.output.isCut {
-                tell("\(task.id): the result is the last \(TaskReport.resultBytes) bytes of the output")
+        if termination == .exited(0) {
+            if process.output.isTruncated {
+                log("\(task.id): the result is the last \(TaskReport.maxResultBytes) bytes of the output")
             }
-            return report(.complete(process.output.end()), of: task) ? 0 : ExitStatus.lost.rawValue
+            return report(.complete(process.output.suffix()), of: task) ? 0 : ExitStatus.lost.rawValue
         }
-        var reason = Array("\(ending.description)\n".utf8)
-        reason += process.errors.end(TaskReport.reasonBytes - reason.count)
-        tell("\(task.id) \(ending.description)")
-        return report(.fail(reason), of: task) ? ending.shellCode : ExitStatus.lost.rawValue
+        var reason = Array("\(termination.description)\n".utf8)
+        reason += process.errors.suffix(TaskReport.maxReasonBytes - reason.count)
+        log("\(task.id) \(termination.description)")
+        return report(.fail(reason), of: task) ? termination.shellExitCode : ExitStatus.lost.rawValue
     }
 
     // MARK: Reporting
 
     /// The local view of a task's claim.
-    private struct Hold {
-        let task: TaskHandout
+    private struct Claim {
+        let task: TaskClaim
         /// The time of the next heartbeat.
         var renewAt: Instant
         /// The time until which the claim is certain not to have expired.
-        var safeUntil: Instant
-        var interval: Instant.Span { min(.milliseconds(Int(task.timeout.milliseconds / 3)), .seconds(10)) }
+        var validUntil: Instant
+        var interval: Instant.TimeAmount {
+            min(.milliseconds(Int(task.timeout.milliseconds / 3)), .seconds(10))
+        }
 
-        init(_ task: TaskHandout, since asked: Instant) {
+        init(_ task: TaskClaim, since requestedAt: Instant) {
             self.task = task
-            (renewAt, safeUntil) = (asked, asked + task.timeout)
-            renewAt = asked + interval
+            (renewAt, validUntil) = (requestedAt, requestedAt + task.timeout)
+            renewAt = requestedAt + interval
         }
     }
 
     /// Sends a heartbeat if one is due. Returns the reason if the claim is lost or may be lost.
-    private mutating func keep(_ hold: inout Hold) -> String? {
-        let asked = Clock.now()
+    private mutating func heartbeatIfDue(_ claimState: inout Claim) -> String? {
+        let requestedAt = Clock.now()
         var reason = "no heartbeat reached a node in time"
         // After a long pause, such as a suspended machine, stop without contacting the cluster first.
-        if asked >= hold.safeUntil { return reason }
-        if asked >= hold.renewAt {
+        if requestedAt >= claimState.validUntil { return reason }
+        if requestedAt >= claimState.renewAt {
             do throws(ClientError) {
-                try client.report(.heartbeat, of: hold.task, key: "")
-                hold.safeUntil = asked + hold.task.timeout
-                hold.renewAt = asked + hold.interval
+                try client.report(.heartbeat, of: claimState.task, idempotencyKey: "")
+                claimState.validUntil = requestedAt + claimState.task.timeout
+                claimState.renewAt = requestedAt + claimState.interval
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { return "\(problem)" }
                 reason = "\(error)"
-                hold.renewAt = Clock.now() + .milliseconds(200)
+                claimState.renewAt = Clock.now() + .milliseconds(200)
             }
         }
-        return Clock.now() < min(hold.safeUntil, control.knownUntil) ? nil : reason
+        return Clock.now() < min(claimState.validUntil, control.registeredUntil) ? nil : reason
     }
 
     /// Reports a task's outcome, retrying until a node accepts it. Returns false if it is rejected or the
     /// retries time out.
-    private mutating func report(_ report: TaskReport, of task: TaskHandout) -> Bool {
-        let key = newKey()
+    private mutating func report(_ report: TaskReport, of task: TaskClaim) -> Bool {
+        let key = newIdempotencyKey()
         var end = Instant.never
         while true {
             do throws(ClientError) {
-                try client.report(report, of: task, key: key)
+                try client.report(report, of: task, idempotencyKey: key)
                 return true
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 {
-                    tell("\(task.id): the outcome was rejected: \(problem)")
+                    log("\(task.id): the outcome was rejected: \(problem)")
                     return false
                 }
-                if control.isStopping, end == .never { end = Clock.now() + Self.patience }
+                if control.isStopping, end == .never { end = Clock.now() + Self.shutdownTimeout }
                 guard Clock.now() < end else {
-                    tell("\(task.id) becomes ready again when its claim expires: \(error)")
+                    log("\(task.id) becomes ready again when its claim expires: \(error)")
                     return false
                 }
                 pause(until: Clock.now() + .milliseconds(200))

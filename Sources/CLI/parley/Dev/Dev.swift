@@ -32,11 +32,11 @@ struct Dev: ParsableCommand {
             "How long followers wait for a leader before they start an election. (default: 500ms)",
             valueName: "time")
     )
-    var electionTimeout: TimeSpan?
+    var electionTimeout: DurationArgument?
 
     @Option(
         help: ArgumentHelp("How often the leader sends heartbeats. (default: 100ms)", valueName: "time"))
-    var heartbeatInterval: TimeSpan?
+    var heartbeatInterval: DurationArgument?
 
     @Flag(help: "Enable fault injection: see parley fault.")
     var enableFaults = false
@@ -48,12 +48,14 @@ struct Dev: ParsableCommand {
 
     func run() throws {
         let plan = try plan()
-        let lock = try plan.claimFolder()
+        let lock = try plan.lockDirectory()
         try plan.checkPorts()
-        let signals = try system("cannot receive signals") { () throws(SystemError) in
+        let signals = try withSystemErrors("cannot receive signals") { () throws(SystemError) in
             try SignalSource([.terminate, .interrupt, .hangUp])
         }
-        let poller = try system("cannot wait for nodes") { () throws(SystemError) in try Poller(batch: 16) }
+        let poller = try withSystemErrors("cannot wait for nodes") { () throws(SystemError) in
+            try Poller(batch: 16)
+        }
         var run = DevRun(plan: plan, restarts: restart, signals: signals, poller: poller)
         try run.run()
         _ = lock.number  // Keeps the directory locked until here.
@@ -68,6 +70,6 @@ struct Dev: ParsableCommand {
         }
         if enableFaults { extra.append("--enable-faults") }
         if let logLevel { extra += ["--log-level", logLevel.rawValue] }
-        return try DevPlan(nodes: nodes, port: port, folder: dataDir, extra: extra)
+        return try DevPlan(nodes: nodes, port: port, directory: dataDir, extraArguments: extra)
     }
 }

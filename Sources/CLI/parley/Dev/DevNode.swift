@@ -10,7 +10,7 @@ struct DevNode {
     /// When to restart the node; nil if no restart is scheduled.
     var restartAt: Instant?
     /// The last output line that was not a log record; usually the reason why the node could not start.
-    private(set) var lastWords: String?
+    private(set) var lastPlainLine: String?
 
     private let log: LogFile
     private var splitter = LineSplitter()
@@ -25,11 +25,11 @@ struct DevNode {
     var isAlive: Bool { child != nil }
 
     /// Whether the process has closed its output, and so is about to exit.
-    var isDying: Bool { child != nil && outputEnded }
+    var isExiting: Bool { child != nil && outputEnded }
 
     mutating func started(_ child: ChildProcess) {
         self.child = child
-        lastWords = nil
+        lastPlainLine = nil
         outputEnded = false
     }
 
@@ -55,7 +55,7 @@ struct DevNode {
             lines += splitter.add(chunk[..<count])
         }
         let parsed = lines.map { LogLine($0) }
-        if let plain = parsed.last(where: { $0.level == nil }) { lastWords = plain.message }
+        if let plain = parsed.last(where: { $0.level == nil }) { lastPlainLine = plain.message }
         return (parsed, outputEnded)
     }
 }

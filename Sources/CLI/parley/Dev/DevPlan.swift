@@ -9,24 +9,24 @@ struct DevPlan {
     struct Member {
         var name: String
         var port: UInt16
-        var folder: String
+        var directory: String
         var url: String { "http://127.0.0.1:\(port)" }
     }
 
-    var folder: String
+    var directory: String
     var nodes: [Member]
     /// Additional arguments for every node.
-    var extra: [String]
+    var extraArguments: [String]
 
-    init(nodes count: Int, port: Int, folder: String, extra: [String]) throws(CommandFailure) {
+    init(nodes count: Int, port: Int, directory: String, extraArguments: [String]) throws(CommandFailure) {
         guard (1...9).contains(count) else { throw .usage("--nodes \(count): it must be from 1 to 9") }
         guard port > 0, port + count - 1 <= 65535 else {
             throw .usage("--port \(port): \(count) ports from there on must lie between 1 and 65535")
         }
-        self.folder = folder
-        self.extra = extra
-        nodes = (0..<count).map { place in
-            Member(name: "n\(place + 1)", port: UInt16(port + place), folder: "\(folder)/n\(place + 1)")
+        self.directory = directory
+        self.extraArguments = extraArguments
+        nodes = (0..<count).map { index in
+            Member(name: "n\(index + 1)", port: UInt16(port + index), directory: "\(directory)/n\(index + 1)")
         }
     }
 
@@ -37,26 +37,26 @@ struct DevPlan {
     func arguments(of node: Member) -> [String] {
         [
             "serve", "--name", node.name, "--listen", "127.0.0.1:\(node.port)", "--advertise", node.url,
-            "--data-dir", node.folder, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
-        ] + extra
+            "--data-dir", node.directory, "--cluster", cluster, "--log-format", "json", "--exit-with-stdin",
+        ] + extraArguments
     }
 
     /// Creates and locks the directory, and checks that it belongs to this cluster. The lock is held until
     /// the descriptor is closed.
-    func claimFolder() throws(CommandFailure) -> Descriptor {
-        let purpose = "cannot use \(folder)"
-        let lock = try system(purpose) { () throws(SystemError) in
-            try Files.makeFolder(folder)
-            return try Files.open(folder + "/lock", .createOrUpdate)
+    func lockDirectory() throws(CommandFailure) -> Descriptor {
+        let context = "cannot use \(directory)"
+        let lock = try withSystemErrors(context) { () throws(SystemError) in
+            try Files.createDirectory(directory)
+            return try Files.open(directory + "/lock", .createOrUpdate)
         }
-        guard try system(purpose, { () throws(SystemError) in try lock.lock() }) else {
-            throw CommandFailure(.failure, "another parley dev uses \(folder)")
+        guard try withSystemErrors(context, { () throws(SystemError) in try lock.lock() }) else {
+            throw CommandFailure(.failure, "another parley dev uses \(directory)")
         }
-        let known = try system(purpose) { () throws(SystemError) in try noteCluster() }
-        guard known == cluster else {
+        let existing = try withSystemErrors(context) { () throws(SystemError) in try readOrRecordCluster() }
+        guard existing == cluster else {
             throw CommandFailure(
                 .failure,
-                "\(folder) holds another cluster (\(known)); use its --nodes and --port, or another "
+                "\(directory) holds another cluster (\(existing)); use its --nodes and --port, or another "
                     + "--data-dir"
             )
         }
@@ -64,11 +64,11 @@ struct DevPlan {
     }
 
     /// Returns the cluster recorded in the directory, after recording this one if there is none.
-    private func noteCluster() throws(SystemError) -> String {
-        let note = try Files.open(folder + "/cluster", .createOrUpdate)
-        let known = String(decoding: try note.read(at: 0, count: Int(try note.size())), as: UTF8.self)
-        guard known.isEmpty else { return known }
-        try note.write(Array(cluster.utf8), at: 0)
+    private func readOrRecordCluster() throws(SystemError) -> String {
+        let file = try Files.open(directory + "/cluster", .createOrUpdate)
+        let existing = String(decoding: try file.read(at: 0, count: Int(try file.size())), as: UTF8.self)
+        guard existing.isEmpty else { return existing }
+        try file.write(Array(cluster.utf8), at: 0)
         return cluster
     }
 

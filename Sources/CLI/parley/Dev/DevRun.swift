@@ -18,7 +18,7 @@ struct DevRun: ~Copyable {
 
     private static let signalToken: UInt64 = 0
     /// How long nodes may take to stop before they are killed.
-    private static let patience = Instant.Span.seconds(15)
+    private static let shutdownTimeout = Instant.TimeAmount.seconds(15)
 
     private let plan: DevPlan
     private let restarts: Bool
@@ -28,8 +28,8 @@ struct DevRun: ~Copyable {
     private var client: ClusterClient<CurlTransport>
     private var phase = Phase.starting
     /// The deadline of the current phase.
-    private var limit: Instant
-    private var nextLook = Instant.zero
+    private var phaseDeadline: Instant
+    private var nextLeaderCheck = Instant.zero
     private var shownLeader = ""
     private var failure: CommandFailure?
 
@@ -39,21 +39,23 @@ struct DevRun: ~Copyable {
         self.restarts = restarts
         self.signals = signals
         self.poller = poller
-        limit = Clock.now() + .seconds(30)
+        phaseDeadline = Clock.now() + .seconds(30)
         client = ClusterClient(
             endpoints: plan.nodes.compactMap { Endpoint($0.url) }, timeout: .milliseconds(600),
-            carrier: CurlTransport())
+            transport: CurlTransport())
     }
 
     private mutating func startAll() throws(SystemError) {
         try poller.add(signals.descriptor, token: DevRun.signalToken, for: .read)
-        for node in plan.nodes { nodes.append(try DevNode(node, logTo: "\(plan.folder)/\(node.name).log")) }
-        for place in nodes.indices { try start(place) }
+        for node in plan.nodes {
+            nodes.append(try DevNode(node, logTo: "\(plan.directory)/\(node.name).log"))
+        }
+        for index in nodes.indices { try start(index) }
     }
 
     /// Starts all nodes and runs until a signal arrives or the cluster fails.
     mutating func run() throws(CommandFailure) {
-        Terminal.tell("starting \(plan.nodes.count) nodes, data in \(plan.folder)")
+        Terminal.printStatus("starting \(plan.nodes.count) nodes, data in \(plan.directory)")
         do throws(SystemError) {
             try startAll()
         } catch {
@@ -64,91 +66,96 @@ struct DevRun: ~Copyable {
         while phase != .stopping || nodes.contains(where: \.isAlive) {
             poller.wait(until: deadline, into: &ready)
             for event in ready {
-                if event.token == DevRun.signalToken { heedSignals() } else { read(Int(event.token) - 1) }
+                if event.token == DevRun.signalToken { handleSignals() } else { read(Int(event.token) - 1) }
             }
-            for place in nodes.indices { bury(place) }
+            for index in nodes.indices { reap(index) }
             let now = Clock.now()
-            if phase == .starting { look(at: now) }
+            if phase == .starting { checkForLeader(at: now) }
             if phase == .running { restart(at: now) }
-            if phase == .stopping && now >= limit { for node in nodes { node.child?.signal(SIGKILL) } }
+            if phase == .stopping && now >= phaseDeadline {
+                for node in nodes { node.child?.signal(SIGKILL) }
+            }
         }
         if let failure { throw failure }
-        Terminal.tell("stopped; the data is kept in \(plan.folder)")
+        Terminal.printStatus("stopped; the data is kept in \(plan.directory)")
     }
 
     private var deadline: Instant {
         let now = Clock.now()
-        if nodes.contains(where: \.isDying) { return now + .milliseconds(10) }
+        if nodes.contains(where: \.isExiting) { return now + .milliseconds(10) }
         switch phase {
-        case .starting: return nextLook
+        case .starting: return nextLeaderCheck
         case .running: return nodes.compactMap(\.restartAt).min() ?? .never
-        case .stopping: return limit
+        case .stopping: return phaseDeadline
         }
     }
 
     // MARK: Nodes
 
-    private mutating func start(_ place: Int) throws(SystemError) {
-        let child = try ChildProcess(arguments: plan.arguments(of: nodes[place].plan))
-        nodes[place].started(child)
-        try poller.add(child.output, token: UInt64(place + 1), for: .read)
+    private mutating func start(_ index: Int) throws(SystemError) {
+        let child = try ChildProcess(arguments: plan.arguments(of: nodes[index].plan))
+        nodes[index].started(child)
+        try poller.add(child.output, token: UInt64(index + 1), for: .read)
     }
 
-    private mutating func read(_ place: Int) {
-        let (lines, ended) = nodes[place].readLines()
-        for line in lines { show(line, from: nodes[place].plan.name) }
-        if ended, let child = nodes[place].child { poller.remove(child.output) }
+    private mutating func read(_ index: Int) {
+        let (lines, ended) = nodes[index].readLines()
+        for line in lines { show(line, from: nodes[index].plan.name) }
+        if ended, let child = nodes[index].child { poller.remove(child.output) }
     }
 
-    private mutating func bury(_ place: Int) {
-        guard let child = nodes[place].child, let ending = child.reap() else { return }
-        read(place)
+    private mutating func reap(_ index: Int) {
+        guard let child = nodes[index].child, let termination = child.reap() else { return }
+        read(index)
         poller.remove(child.output)
-        nodes[place].ended()
-        let node = nodes[place].plan
+        nodes[index].ended()
+        let node = nodes[index].plan
         switch phase {
         case .stopping: break
         case .starting:
-            let reason = nodes[place].lastWords.map { ": \($0)" } ?? "; see \(plan.folder)/\(node.name).log"
-            stop(because: CommandFailure(.failure, "\(node.name) \(ending.description)\(reason)"))
+            let reason =
+                nodes[index].lastPlainLine.map { ": \($0)" } ?? "; see \(plan.directory)/\(node.name).log"
+            stop(because: CommandFailure(.failure, "\(node.name) \(termination.description)\(reason)"))
         case .running:
-            say("\(node.name) (process \(child.pid)) \(ending.description)")
+            printEvent("\(node.name) (process \(child.pid)) \(termination.description)")
             if restarts {
-                nodes[place].restartAt = Clock.now() + .seconds(1)
+                nodes[index].restartAt = Clock.now() + .seconds(1)
             } else if nodes.contains(where: \.isAlive) {
-                say(
+                printEvent(
                     "start it again with: parley "
-                        + plan.arguments(of: node).dropLast(3 + plan.extra.count).joined(separator: " ")
+                        + plan.arguments(of: node).dropLast(3 + plan.extraArguments.count).joined(
+                            separator: " ")
                 )
             } else {
                 stop(
                     because: CommandFailure(
-                        .failure, "all nodes have exited; their logs are \(plan.folder)/n*.log"))
+                        .failure, "all nodes have exited; their logs are \(plan.directory)/n*.log"))
             }
         }
     }
 
     private mutating func restart(at now: Instant) {
-        for place in nodes.indices {
-            guard let time = nodes[place].restartAt, now >= time else { continue }
-            nodes[place].restartAt = nil
+        for index in nodes.indices {
+            guard let time = nodes[index].restartAt, now >= time else { continue }
+            nodes[index].restartAt = nil
             do throws(SystemError) {
-                try start(place)
-                say("\(nodes[place].plan.name) was restarted (process \(nodes[place].child?.pid ?? 0))")
+                try start(index)
+                printEvent(
+                    "\(nodes[index].plan.name) was restarted (process \(nodes[index].child?.pid ?? 0))")
             } catch {
-                say("cannot restart \(nodes[place].plan.name): \(error)")
+                printEvent("cannot restart \(nodes[index].plan.name): \(error)")
             }
         }
     }
 
     // MARK: Stopping
 
-    private mutating func heedSignals() {
+    private mutating func handleSignals() {
         while signals.next() != nil {
             if phase == .stopping {
                 for node in nodes { node.child?.signal(SIGKILL) }
             } else {
-                Terminal.tell("stopping; press Ctrl-C again to kill the nodes")
+                Terminal.printStatus("stopping; press Ctrl-C again to kill the nodes")
                 stop(because: nil)
             }
         }
@@ -157,28 +164,29 @@ struct DevRun: ~Copyable {
     private mutating func stop(because failure: CommandFailure?) {
         self.failure = failure
         phase = .stopping
-        limit = Clock.now() + DevRun.patience
+        phaseDeadline = Clock.now() + DevRun.shutdownTimeout
         for node in nodes { node.child?.signal(SIGTERM) }
     }
 
     // MARK: Output
 
     /// Checks whether the cluster has elected a leader yet.
-    private mutating func look(at now: Instant) {
-        guard now >= nextLook else { return }
-        nextLook = now + .milliseconds(100)
+    private mutating func checkForLeader(at now: Instant) {
+        guard now >= nextLeaderCheck else { return }
+        nextLeaderCheck = now + .milliseconds(100)
         if let leader = try? client.leader() {
             phase = .running
             shownLeader = "\(leader.name) \(leader.term)"
-            Terminal.tell(DevText.welcome(plan, leader: leader.name, pids: nodes.map { $0.child?.pid ?? 0 }))
-        } else if now >= limit {
-            limit = .never
-            say("no leader after 30 s; see \(plan.folder)/n*.log")
+            Terminal.printStatus(
+                DevText.welcome(plan, leader: leader.name, pids: nodes.map { $0.child?.pid ?? 0 }))
+        } else if now >= phaseDeadline {
+            phaseDeadline = .never
+            printEvent("no leader after 30 s; see \(plan.directory)/n*.log")
         }
     }
 
     private mutating func show(_ line: LogLine, from name: String) {
-        guard phase != .starting || line.isTrouble && line.level != nil else { return }
+        guard phase != .starting || line.isWarningOrError && line.level != nil else { return }
         switch line.event {
         case "leader":
             // The node's transition log already reports a lost leader, with the reason.
@@ -186,17 +194,17 @@ struct DevRun: ~Copyable {
             let leader = "\(winner) \(line.term ?? 0)"
             guard leader != shownLeader else { return }
             shownLeader = leader
-            Terminal.tell("\(line.clock)  \(winner) leads in term \(line.term ?? 0)")
+            Terminal.printStatus("\(line.timeOfDay)  \(winner) leads in term \(line.term ?? 0)")
         case "transition", "listening", "stopping", "warning":
-            Terminal.tell("\(line.clock)  \(name): \(line.message)")
+            Terminal.printStatus("\(line.timeOfDay)  \(name): \(line.message)")
         default:
-            if line.isTrouble { Terminal.tell("\(line.clock)  \(name): \(line.message)") }
+            if line.isWarningOrError { Terminal.printStatus("\(line.timeOfDay)  \(name): \(line.message)") }
         }
     }
 
     /// Prints a timestamped line of this program between those of the nodes.
-    private func say(_ text: String) {
+    private func printEvent(_ text: String) {
         let time = Clock.wallTime().rfc3339.dropFirst(11).dropLast(1)
-        Terminal.tell("\(time)  \(text)")
+        Terminal.printStatus("\(time)  \(text)")
     }
 }

@@ -13,7 +13,7 @@ enum DevText {
         let size = plan.nodes.count == 1 ? "A node runs" : "\(plan.nodes.count) nodes run"
         return """
 
-            \(size) on this machine; the data in \(plan.folder) are kept between runs.
+            \(size) on this machine; the data in \(plan.directory) are kept between runs.
 
             \(Terminal.table(rows))
             Try, in another terminal:

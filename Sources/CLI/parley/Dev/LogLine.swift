@@ -26,13 +26,13 @@ struct LogLine {
     }
 
     /// Whether the line is a warning, an error or plain text.
-    var isTrouble: Bool {
+    var isWarningOrError: Bool {
         guard let level else { return true }
         return ["warning", "error", "critical"].contains(level)
     }
 
     /// The time of day, as in `10:52:33.120`.
-    var clock: String {
+    var timeOfDay: String {
         guard let time, time.count >= 24 else { return "            " }
         return String(time.dropFirst(11).dropLast(1))
     }

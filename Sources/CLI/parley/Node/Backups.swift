@@ -26,11 +26,11 @@ struct Backup: ParsableCommand {
         @Argument(help: "The file; - for standard input.") var file: String
 
         func run() throws {
-            var progress = Progress()
-            let backup = try working { () throws(StartError) in
+            var progress = ProgressReporter()
+            let backup = try withStartErrors { () throws(StartError) in
                 try verifyBackup(file) { progress.show($0, $1, of: $2) }
             }
-            progress.end()
+            progress.finish()
             Terminal.line(
                 "sound: \(backup.keys) keys as of revision \(backup.revision), last changed "
                     + "\(backup.time.rfc3339), \(backup.bytes) bytes")
@@ -77,13 +77,13 @@ struct Restore: ParsableCommand {
     func run() throws {
         guard changes == nil || at != nil else { throw CommandFailure.usage("--changes needs --at") }
         let configuration = try identity.configuration(.process)
-        var progress = Progress()
-        let backup = try working { () throws(StartError) in
+        var progress = ProgressReporter()
+        let backup = try withStartErrors { () throws(StartError) in
             try restoreBackup(file, into: configuration, at: at, changes: changes) {
                 progress.show($0, $1, of: $2)
             }
         }
-        progress.end()
+        progress.finish()
         Terminal.line(
             "\(configuration.dataDirectory) is ready for parley serve: \(backup.keys) keys as of "
                 + (at ?? "revision \(backup.revision)"))
@@ -91,7 +91,7 @@ struct Restore: ParsableCommand {
 }
 
 /// Runs `body` and converts its `StartError` to a `CommandFailure`.
-func working<Result>(_ body: () throws(StartError) -> Result) throws(CommandFailure) -> Result {
+func withStartErrors<Result>(_ body: () throws(StartError) -> Result) throws(CommandFailure) -> Result {
     do throws(StartError) {
         return try body()
     } catch {

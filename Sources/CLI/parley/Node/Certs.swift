@@ -52,20 +52,22 @@ struct Certs: ParsableCommand {
         guard (1...Self.authorityDays).contains(days) else {
             throw CommandFailure.usage("--days \(days): it must be from 1 to \(Self.authorityDays)")
         }
-        let folder = folder.hasSuffix("/") ? String(folder.dropLast()) : folder
+        let directory = folder.hasSuffix("/") ? String(folder.dropLast()) : folder
         if !renew {
-            for holder in holders where access("\(folder)/\(holder.name).crt", F_OK) == 0 {
+            for holder in holders where access("\(directory)/\(holder.name).crt", F_OK) == 0 {
                 throw CommandFailure(
-                    .failure, "\(folder)/\(holder.name).crt already exists: use --renew to replace it")
+                    .failure, "\(directory)/\(holder.name).crt already exists: use --renew to replace it")
             }
         }
-        try system("cannot create \(folder)") { () throws(SystemError) in try Files.makeFolder(folder) }
+        try withSystemErrors("cannot create \(directory)") { () throws(SystemError) in
+            try Files.createDirectory(directory)
+        }
         do {
-            let authority = try authority(in: folder)
-            try checkExpiry(of: authority, in: folder)
+            let authority = try authority(in: directory)
+            try checkExpiry(of: authority, in: directory)
             for holder in holders {
                 try write(
-                    try authority.makeKeyPair(for: holder, days: days), as: "\(folder)/\(holder.name)")
+                    try authority.makeKeyPair(for: holder, days: days), as: "\(directory)/\(holder.name)")
             }
         } catch let error as TLSError {
             throw CommandFailure(.failure, error.description)
@@ -73,23 +75,25 @@ struct Certs: ParsableCommand {
     }
 
     /// Certificates expire with their authority at the latest.
-    private func checkExpiry(of authority: CertificateAuthority, in folder: String) throws(CommandFailure) {
-        let left = authority.expiry.milliseconds - Clock.wallTime().milliseconds
-        guard left > 0 else {
+    private func checkExpiry(of authority: CertificateAuthority, in directory: String) throws(CommandFailure)
+    {
+        let remaining = authority.expiry.milliseconds - Clock.wallTime().milliseconds
+        guard remaining > 0 else {
             throw CommandFailure(
-                .failure, "the authority \(folder)/ca.crt has expired: create a new one in an empty directory"
+                .failure,
+                "the authority \(directory)/ca.crt has expired: create a new one in an empty directory"
             )
         }
-        let daysLeft = Int((left + 86_399_999) / 86_400_000)
+        let daysLeft = Int((remaining + 86_399_999) / 86_400_000)
         guard daysLeft < days else { return }
         let unit = daysLeft == 1 ? "day" : "days"
         Terminal.write(
-            "parley: the authority \(folder)/ca.crt expires within \(daysLeft) \(unit), "
+            "parley: the authority \(directory)/ca.crt expires within \(daysLeft) \(unit), "
                 + "so the new certificates do too, instead of after \(days) days\n", to: STDERR_FILENO)
     }
 
-    private func holders() throws(CommandFailure) -> [CertificateAuthority.Holder] {
-        var holders: [CertificateAuthority.Holder] = []
+    private func holders() throws(CommandFailure) -> [CertificateAuthority.Subject] {
+        var holders: [CertificateAuthority.Subject] = []
         for text in node {
             let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
             let hosts = parts.count == 2 ? parts[1].split(separator: ",").map(String.init) : []
@@ -109,32 +113,33 @@ struct Certs: ParsableCommand {
         }
         guard !holders.isEmpty else { throw .usage("nothing to create: specify a --node or a --client") }
         let names = holders.map(\.name)
-        for (place, name) in names.enumerated() where name == "ca" || names[..<place].contains(name) {
+        for (index, name) in names.enumerated() where name == "ca" || names[..<index].contains(name) {
             throw .usage("\"\(name)\" is taken: each certificate needs a unique name")
         }
         return holders
     }
 
-    private func authority(in folder: String) throws -> CertificateAuthority {
-        let path = "\(folder)/ca"
+    private func authority(in directory: String) throws -> CertificateAuthority {
+        let path = "\(directory)/ca"
         guard access(path + ".crt", F_OK) == 0 || access(path + ".key", F_OK) == 0 else {
-            let made = try CertificateAuthority(named: "Parley authority", days: Self.authorityDays)
-            try write(made.own, as: path)
-            return made
+            let created = try CertificateAuthority(named: "Parley authority", days: Self.authorityDays)
+            try write(created.keyPair, as: path)
+            return created
         }
         return try CertificateAuthority(
             KeyPair(certificate: try read(path + ".crt"), key: try read(path + ".key")))
     }
 
     private func read(_ path: String) throws -> [UInt8] {
-        let file = try system("cannot read \(path)") { () throws(SystemError) in try openInput(path) }
+        let file = try withSystemErrors("cannot read \(path)") { () throws(SystemError) in try openInput(path)
+        }
         return try Terminal.readAll(file.number, limit: 1 << 20) ?? []
     }
 
     /// Writes the key first, so that a node that sees the new certificate also finds its key.
     private func write(_ pair: KeyPair, as path: String) throws(CommandFailure) {
         for (name, bytes) in [(path + ".key", pair.key), (path + ".crt", pair.certificate)] {
-            try system("cannot write \(name)") { () throws(SystemError) in
+            try withSystemErrors("cannot write \(name)") { () throws(SystemError) in
                 unlink(name + ".part")
                 let file = try Files.open(name + ".part", .create)
                 try Terminal.writeAll(bytes, to: file.number)
@@ -145,7 +150,7 @@ struct Certs: ParsableCommand {
     }
 }
 
-extension CertificateAuthority.Holder {
+extension CertificateAuthority.Subject {
     fileprivate var name: String {
         switch self {
         case .node(let name, _), .client(let name): name

@@ -24,7 +24,7 @@ extension Serve {
             help: ArgumentHelp(
                 "The role to join with: voter (once it has caught up) or learner, which does not vote. "
                     + "(default: voter)", valueName: "part"))
-        var `as`: Part?
+        var `as`: Role?
 
         @Option(
             help: ArgumentHelp(
@@ -32,7 +32,7 @@ extension Serve {
                     + "the same name.", valueName: "name"))
         var replace: String?
 
-        enum Part: String, ExpressibleByArgument { case voter, learner }
+        enum Role: String, ExpressibleByArgument { case voter, learner }
     }
 }
 
@@ -56,34 +56,37 @@ extension Serve.Joining {
         through urls: [String], replacing old: String?, _ configuration: NodeConfiguration,
         _ environment: Environment, _ log: Logger
     ) throws {
-        let part = try environment.value(`as`, "PARLEY_AS")
+        let role = try environment.value(`as`, "PARLEY_AS")
         guard !configuration.guessesURL || configuration.advertise != nil,
-            let own = configuration.members.first(where: { $0.name == configuration.name })
+            let member = configuration.members.first(where: { $0.name == configuration.name })
         else {
             throw CommandFailure.usage(
                 "a node that joins and listens on all interfaces needs --advertise, the URL for its peers")
         }
-        let key = try working { () throws(StartError) in try joiningKey(in: configuration.dataDirectory) }
+        let key = try withStartErrors { () throws(StartError) in
+            try joiningKey(in: configuration.dataDirectory)
+        }
         var client = ClusterClient(
             endpoints: try environment.endpoints(urls.joined(separator: ",")), timeout: .seconds(60),
-            carrier: CurlTransport())
+            transport: CurlTransport())
         var json = JSONWriter()
         json.beginObject()
         json.field("name", configuration.name)
-        json.field("peer_url", configuration.members.count > 1 ? own.url : configuration.advertise ?? own.url)
-        json.field("role", (part ?? .voter).rawValue)
+        json.field(
+            "peer_url", configuration.members.count > 1 ? member.url : configuration.advertise ?? member.url)
+        json.field("role", (role ?? .voter).rawValue)
         if let old { json.field("replaces", old) }
         json.endObject()
-        let answer = try admit(json.take(), key, &client, log)
-        let said = try asking { () throws(ClientError) in try answer.json() }
-        guard let id = said.text("id").flatMap({ UInt64($0) }) else {
+        let response = try requestMembership(json.take(), key, &client, log)
+        let body = try withClientErrors { () throws(ClientError) in try response.json() }
+        guard let id = body.text("id").flatMap({ UInt64($0) }) else {
             throw CommandFailure(
-                .failure, "the response of \(answer.endpoint) does not contain this node's id")
+                .failure, "the response of \(response.endpoint) does not contain this node's id")
         }
         let file = configuration.dataDirectory + "/joining.parley"
-        var progress = Progress(every: .seconds(5)) { log.info("joining: \($0)") }
-        _ = try TakeBackup.save(file, stale: false, &client, telling: progress)
-        _ = try working { () throws(StartError) in
+        var progress = ProgressReporter(every: .seconds(5)) { log.info("joining: \($0)") }
+        _ = try TakeBackup.save(file, stale: false, &client, progress: progress)
+        _ = try withStartErrors { () throws(StartError) in
             try joinCluster(configuration, as: id, with: file) { progress.show($0, $1, of: $2) }
         }
         for name in ["joining.parley", "joining"] { unlink(configuration.dataDirectory + "/" + name) }
@@ -91,24 +94,26 @@ extension Serve.Joining {
 
     /// Requests membership. Rejections are stored under the idempotency key, so each attempt uses a new key.
     /// A node that was interrupted after its admission replays the keys until it reaches the successful one.
-    private func admit(
-        _ wish: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
-    ) throws(CommandFailure) -> Answer {
+    private func requestMembership(
+        _ body: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
+    ) throws(CommandFailure) -> ParleyResponse {
         // An earlier start may have used other flags.
-        let key = key + "-" + hexadecimal(fnv1a(wish), digits: 16)
+        let key = key + "-" + hexadecimal(fnv1a(body), digits: 16)
         var (number, waits) = (0, 0)
         while true {
             number += 1
-            var call = Call(
+            var request = ParleyRequest(
                 "POST", "/members",
-                fields: [("Idempotency-Key", "join-\(key)-\(number)"), ("Content-Type", "application/json")],
-                body: wish)
-            call.mayRepeat = true
-            let answer = try asking { () throws(ClientError) in try client.perform(call) }
-            if (200..<300).contains(answer.status) { return answer }
-            if answer.field("idempotent-replayed") != nil { continue }
-            let problem = Problem(answer)
-            if answer.status == 401 || problem.code == "permission_denied" {
+                headers: [
+                    ("Idempotency-Key", "join-\(key)-\(number)"), ("Content-Type", "application/json"),
+                ],
+                body: body)
+            request.isIdempotent = true
+            let response = try withClientErrors { () throws(ClientError) in try client.perform(request) }
+            if (200..<300).contains(response.status) { return response }
+            if response.header("idempotent-replayed") != nil { continue }
+            let problem = Problem(response)
+            if response.status == 401 || problem.code == "permission_denied" {
                 log.error(
                     "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
             }
@@ -122,7 +127,9 @@ extension Serve.Joining {
         }
     }
 
-    private func asking<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure) -> Result {
+    private func withClientErrors<Result>(_ body: () throws(ClientError) -> Result) throws(CommandFailure)
+        -> Result
+    {
         do throws(ClientError) { return try body() } catch { throw CommandFailure(error) }
     }
 }

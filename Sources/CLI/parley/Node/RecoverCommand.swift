@@ -41,32 +41,32 @@ struct RecoverCommand: ParsableCommand {
                 throw CommandFailure.usage(
                     "--administrator takes one data directory, of a node that runs here")
             }
-            return try connection.makeAdministrator(administrator, by: folders[0])
+            return try connection.recoverAdministrator(administrator, dataDirectory: folders[0])
         }
         let found = try folders.map { path throws(CommandFailure) in
-            try working { () throws(StartError) in try SavedFolder(path) }
+            try withStartErrors { () throws(StartError) in try RecoveredDirectory(path) }
         }
-        let assessment = try working { () throws(StartError) in try RecoveryAssessment(found) }
+        let assessment = try withStartErrors { () throws(StartError) in try RecoveryAssessment(found) }
         for (directory, exclusion) in zip(found, assessment.exclusions) {
-            say(
+            printStatus(
                 "\(directory.node): entry \(directory.last.index) of term \(directory.last.term), revision "
                     + "\(directory.revision), \(directory.keys) keys, last changed \(directory.time.rfc3339)"
                     + (exclusion.map { "; not counted: \($0)" } ?? ""))
         }
         let best = found[assessment.best]
-        say("\(best.node) has the most. \(assessment.verdict)")
+        printStatus("\(best.node) has the most. \(assessment.verdict)")
         if assessment.isComplete {
-            say("This assumes that each directory is as its node left it, and not an earlier copy.")
+            printStatus("This assumes that each directory is as its node left it, and not an earlier copy.")
         }
         guard let backup else { return }
-        let purpose = "cannot write \(Terminal.printable(backup.rawBytes))"
-        var output = try system(purpose) { () throws(SystemError) in try OutputFile(backup) }
-        try best.backUp { piece throws(CommandFailure) in
-            try system(purpose) { () throws(SystemError) in try output.write(piece) }
+        let context = "cannot write \(Terminal.printable(backup.rawBytes))"
+        var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(backup) }
+        try best.writeBackup { chunk throws(CommandFailure) in
+            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
         }
-        try system(purpose) { () throws(SystemError) in try output.finish() }
-        say("saved in \(Terminal.printable(backup.rawBytes))")
+        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+        printStatus("saved in \(Terminal.printable(backup.rawBytes))")
     }
 
-    private func say(_ line: String) { OutputFile.report(line, beside: backup) }
+    private func printStatus(_ line: String) { OutputFile.report(line, beside: backup) }
 }

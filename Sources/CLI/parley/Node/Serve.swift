@@ -100,14 +100,14 @@ struct Serve: ParsableCommand, LogsWarnings {
     struct Timing: ParsableArguments {
         @Option(
             help: ArgumentHelp("How often the leader sends heartbeats. (default: 100ms)", valueName: "time"))
-        var heartbeatInterval: TimeSpan?
+        var heartbeatInterval: DurationArgument?
 
         @Option(
             help: ArgumentHelp(
                 "How long followers wait for a leader before they start an election; randomized up to "
                     + "twice this. (default: 500ms)",
                 valueName: "time"))
-        var electionTimeout: TimeSpan?
+        var electionTimeout: DurationArgument?
 
         @Option(
             help: ArgumentHelp(
@@ -134,7 +134,7 @@ struct Serve: ParsableCommand, LogsWarnings {
         var backupTo: String?
 
         @Option(help: ArgumentHelp("The time between backups. (default: 1h)", valueName: "time"))
-        var backupEvery: TimeSpan?
+        var backupEvery: DurationArgument?
 
         @Option(
             help: ArgumentHelp(
@@ -230,18 +230,18 @@ struct Serve: ParsableCommand, LogsWarnings {
         let configuration = try configuration(environment)
         let level = Logger.Level(rawValue: configuration.logLevel) ?? .info
         let (format, exitsWithStdin) = try logging.processSettings(environment)
-        let lines = try system("cannot start logging") { () throws(SystemError) in
+        let lines = try withSystemErrors("cannot start logging") { () throws(SystemError) in
             try startLogging(node: configuration.name, format: format, level: level)
         }
-        if exitsWithStdin { try Lifeline.watchStandardInput() }
+        if exitsWithStdin { try ParentWatchdog.watchStandardInput() }
         let log = Logger(label: "parley")
-        if let warning = closeDataDirectory(configuration.dataDirectory) { warnings.append(warning) }
+        if let warning = restrictDataDirectory(configuration.dataDirectory) { warnings.append(warning) }
         // At every log level: an ignored setting may leave the node unprotected.
         var unfiltered = log
         unfiltered.logLevel = .warning
         for text in warnings { unfiltered.info(.warning(text)) }
         warnings = []
-        configuration.tls?.showToOtherNodes()
+        configuration.tls?.exportToEnvironment()
         do {
             let exit = try runNode(configuration) { [joining] urls, replaced in
                 try joining.join(through: urls, replacing: replaced, configuration, environment, log)
@@ -280,7 +280,7 @@ extension LogFormat: ExpressibleByArgument {
 
 extension Logger {
     /// Logs a node event. `parley dev` parses these lines, so the metadata is part of an interface.
-    fileprivate func info(_ event: NodeNews) {
+    fileprivate func info(_ event: NodeLogEvent) {
         switch event {
         case .listening(let url):
             info("listening", metadata: ["event": "listening", "url": "\(url)"])
@@ -298,20 +298,23 @@ extension Logger {
             info("\(text)", metadata: ["event": "notice"])
         case .warning(let text):
             warning("\(text)", metadata: ["event": "warning"])
-        case .request(let news):
-            log(level: news.isTrouble ? .warning : .debug, "\(news)", metadata: metadata(of: news))
+        case .request(let requestEvent):
+            log(
+                level: requestEvent.isWarning ? .warning : .debug, "\(requestEvent)",
+                metadata: metadata(of: requestEvent))
         case .stopping:
             info("stopping", metadata: ["event": "stopping"])
         }
     }
 
     /// Returns the caller's trace context, under OpenTelemetry's field names.
-    private func metadata(of news: RequestNews) -> Logger.Metadata {
+    private func metadata(of requestEvent: TraceEvent) -> Logger.Metadata {
         var metadata: Logger.Metadata = [
-            "event": "request", "trace_id": "\(news.trace.traceID)", "span_id": "\(news.trace.spanID)",
-            "parent_id": "\(hexadecimal(news.parent, digits: 16))",
+            "event": "request", "trace_id": "\(requestEvent.trace.traceID)",
+            "span_id": "\(requestEvent.trace.spanID)",
+            "parent_id": "\(hexadecimal(requestEvent.parent, digits: 16))",
         ]
-        if let id = news.requestID { metadata["request_id"] = "\(id)" }
+        if let id = requestEvent.requestID { metadata["request_id"] = "\(id)" }
         return metadata
     }
 }

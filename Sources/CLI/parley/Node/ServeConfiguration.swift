@@ -24,14 +24,14 @@ extension Serve.Identity {
         guard let address = SocketAddress.split(listen) else {
             throw .usage("--listen \"\(listen)\" is not of the form host:port")
         }
-        let folder = try required(
+        let directory = try required(
             environment.value(dataDir, "PARLEY_DATA_DIR"), "--data-dir", "PARLEY_DATA_DIR")
         let host =
             address.host.isEmpty
             ? "127.0.0.1" : address.host.contains(":") ? "[\(address.host)]" : address.host
-        let alone = "\(name)=\(scheme)://\(host):\(address.port)"
+        let singleMember = "\(name)=\(scheme)://\(host):\(address.port)"
         var list = try environment.value(cluster, "PARLEY_CLUSTER")
-        var (members, joinURLs) = (try Serve.members(list ?? alone), joinURLs)
+        var (members, joinURLs) = (try Serve.members(list ?? singleMember), joinURLs)
         if !members.contains(where: { $0.name == name }) {
             guard !joinURLs.isEmpty else {
                 let names = members.map(\.name).joined(separator: ", ")
@@ -41,14 +41,14 @@ extension Serve.Identity {
             }
             // The node has the same flags as the initial members, any of which can admit it.
             joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
-            (list, members) = (nil, try Serve.members(alone))
+            (list, members) = (nil, try Serve.members(singleMember))
         }
         let advertise = try environment.value(advertise, "PARLEY_ADVERTISE")
         if let advertise, Endpoint(advertise) == nil {
             throw .usage("--advertise \"\(advertise)\" is not of the form http://host:port")
         }
         var configuration = NodeConfiguration(
-            name: name, listen: listen, dataDirectory: folder, members: members)
+            name: name, listen: listen, dataDirectory: directory, members: members)
         configuration.joinURLs = joinURLs
         // A node that rejoins needs no token, so one that can't be read is an error only at its admission.
         configuration.joinAuthorization = { [url = members.first?.url] in
@@ -63,7 +63,7 @@ extension Serve.Identity {
             do throws(StartError) {
                 configuration.clusterKeys = try readClusterKeys(path)
             } catch {
-                throw .usage(error.line)
+                throw .usage(error.message)
             }
             configuration.clusterKeyFile = path
         }
@@ -71,7 +71,7 @@ extension Serve.Identity {
             guard (1...FormatLevel.newest.rawValue).contains(level) else {
                 throw .usage("--max-level \(level): this release supports 1 to \(FormatLevel.newest)")
             }
-            configuration.highestLevel = FormatLevel(level)
+            configuration.maxFormatLevel = FormatLevel(level)
         }
         return configuration
     }
@@ -127,13 +127,13 @@ extension Serve.LogSettings {
         guard !path.isEmpty else { throw .usage("--audit-log needs a file name") }
         guard let size else { return AuditLog(path: path) }
         guard size.bytes >= 1 << 20 else { throw .usage("--audit-log-size must be at least 1MiB") }
-        return AuditLog(path: path, bytes: size.bytes)
+        return AuditLog(path: path, maxBytes: size.bytes)
     }
 }
 
 extension TLSFiles {
     /// A joining node connects as a client, and clients read their TLS files from the environment.
-    func showToOtherNodes() {
+    func exportToEnvironment() {
         if let authorities = authorities ?? clientAuthorities { setenv("PARLEY_CA", authorities, 0) }
         setenv("PARLEY_CLIENT_CERT", certificate, 0)
         setenv("PARLEY_CLIENT_KEY", key, 0)
@@ -163,15 +163,15 @@ extension Serve {
         if let level = try environment.value(logging.logLevel, "PARLEY_LOG_LEVEL") {
             configuration.logLevel = level.rawValue
         }
-        if let place = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") {
+        if let destination = try environment.value(backups.backupTo, "PARLEY_BACKUP_TO") {
             let interval = try span(environment, backups.backupEvery, "--backup-every", .seconds(3_600))
             let count = try environment.value(backups.backupKeep, "PARLEY_BACKUP_KEEP") ?? 24
             guard interval >= .seconds(1) else { throw .usage("--backup-every must be at least 1s") }
             guard (1...100_000).contains(count) else {
                 throw .usage("--backup-keep \(count): it must be from 1 to 100000")
             }
-            configuration.keptBackups = try working { () throws(StartError) in
-                try KeptBackups(to: place, every: interval, count: count) {
+            configuration.scheduledBackups = try withStartErrors { () throws(StartError) in
+                try ScheduledBackups(to: destination, every: interval, count: count) {
                     environment[$0]?.trimmingWhitespace()
                 }
             }
@@ -225,11 +225,11 @@ extension Serve {
     }
 
     private func span(
-        _ environment: Environment, _ flag: TimeSpan?, _ name: String, _ fallback: Instant.Span
-    ) throws(CommandFailure) -> Instant.Span {
+        _ environment: Environment, _ flag: DurationArgument?, _ name: String, _ fallback: Instant.TimeAmount
+    ) throws(CommandFailure) -> Instant.TimeAmount {
         let variable = "PARLEY_" + name.dropFirst(2).uppercased().split(separator: "-").joined(separator: "_")
-        guard let given = try environment.value(flag, variable) else { return fallback }
-        guard given.span > .zero else { throw .usage("\(name) must be greater than zero") }
-        return given.span
+        guard let value = try environment.value(flag, variable) else { return fallback }
+        guard value.span > .zero else { throw .usage("\(name) must be greater than zero") }
+        return value.span
     }
 }

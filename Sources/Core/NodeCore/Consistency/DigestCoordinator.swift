@@ -6,17 +6,17 @@ import Replication
 /// the result.
 struct DigestCoordinator: Sendable {
     /// The interval at which replicas are polled for their digest.
-    static let pollInterval = Instant.Span.milliseconds(500)
+    static let pollInterval = Instant.TimeAmount.milliseconds(500)
     /// How long a replica may be silent before the round ends without it.
-    static let responseTimeout = Instant.Span.seconds(3)
+    static let responseTimeout = Instant.TimeAmount.seconds(3)
     /// How long a replica may take to reach the round's index.
-    static let catchUpTimeout = Instant.Span.seconds(10)
+    static let catchUpTimeout = Instant.TimeAmount.seconds(10)
     /// How long a replica may hash.
-    static let hashTimeout = Instant.Span.seconds(3_600)
+    static let hashTimeout = Instant.TimeAmount.seconds(3_600)
     /// The longest time between two rounds, however large the state is.
-    static let maxInterval = Instant.Span.seconds(900)
+    static let maxInterval = Instant.TimeAmount.seconds(900)
     /// The minimum time between the end of a round and a requested round.
-    static let requestPause = Instant.Span.milliseconds(100)
+    static let requestDelay = Instant.TimeAmount.milliseconds(100)
     /// The maximum number of restarts of a round because a replica missed its index.
     static let maxRestarts = 3
 
@@ -35,7 +35,7 @@ struct DigestCoordinator: Sendable {
     }
 
     let term: Term
-    private let minInterval: Instant.Span
+    private let minInterval: Instant.TimeAmount
     private var running: Running?
     private var count: UInt64 = 0
     private var restarts = 0
@@ -47,20 +47,20 @@ struct DigestCoordinator: Sendable {
     /// The approximate number of bytes that a round must hash.
     var stateBytes = 0
 
-    init(term: Term, minInterval: Instant.Span, at now: Instant) {
+    init(term: Term, minInterval: Instant.TimeAmount, at now: Instant) {
         (self.term, self.minInterval, endedAt) = (term, minInterval, now)
     }
 
     /// The time between scheduled rounds. It grows with the state, so that their average cost does not.
-    func interval(isIdle: Bool) -> Instant.Span {
-        let forSize = Instant.Span.milliseconds(stateBytes / 500)
+    func interval(isIdle: Bool) -> Instant.TimeAmount {
+        let forSize = Instant.TimeAmount.milliseconds(stateBytes / 500)
         return min(max(isIdle ? minInterval * 2 : minInterval, forSize), Self.maxInterval)
     }
 
     /// When `advance` has to be called next.
     func deadline(at now: Instant) -> Instant {
         if let running { return running.nextPoll }
-        if isRequested { return endedAt + Self.requestPause }
+        if isRequested { return endedAt + Self.requestDelay }
         // After the shorter interval, the next round depends on log growth, which is polled.
         let due = endedAt + interval(isIdle: false)
         return due > now ? due : now + minInterval
@@ -85,7 +85,7 @@ struct DigestCoordinator: Sendable {
     mutating func advance(at now: Instant, lastIndex: LogIndex, configuration: Configuration) -> Action? {
         guard let current = running else {
             let isIdle = settledIndex == lastIndex
-            guard now >= endedAt + (isRequested ? Self.requestPause : interval(isIdle: isIdle)) else {
+            guard now >= endedAt + (isRequested ? Self.requestDelay : interval(isIdle: isIdle)) else {
                 return nil
             }
             (isRequested, restarts) = (false, 0)
@@ -95,7 +95,9 @@ struct DigestCoordinator: Sendable {
             restarts += 1
             return begin(at: now, lastIndex, configuration)
         }
-        let awaited = current.reports.filter { isAwaited($0.report, heard: $0.heard, current.began, now) }
+        let awaited = current.reports.filter {
+            isAwaited($0.report, lastContact: $0.heard, current.began, now)
+        }
         guard !awaited.isEmpty else { return .publish(end(current, at: now)) }
         guard now >= current.nextPoll else { return nil }
         running?.nextPoll = now + Self.pollInterval
@@ -115,8 +117,10 @@ struct DigestCoordinator: Sendable {
         return .poll(round, configuration.members)
     }
 
-    private func isAwaited(_ report: DigestReport, heard: Instant, _ began: Instant, _ now: Instant) -> Bool {
-        guard now - heard < Self.responseTimeout else { return false }
+    private func isAwaited(_ report: DigestReport, lastContact: Instant, _ began: Instant, _ now: Instant)
+        -> Bool
+    {
+        guard now - lastContact < Self.responseTimeout else { return false }
         return switch report.status {
         case .unreachable: true
         case .behind: now - began < Self.catchUpTimeout
@@ -126,10 +130,11 @@ struct DigestCoordinator: Sendable {
     }
 
     private mutating func end(_ current: Running, at now: Instant) -> DigestComparison {
-        let reports = current.reports.map { report, heard in
+        let reports = current.reports.map { report, lastContact in
             var report = report
             switch report.status {
-            case .behind, .hashing: if now - heard >= Self.responseTimeout { report.status = .unreachable }
+            case .behind, .hashing:
+                if now - lastContact >= Self.responseTimeout { report.status = .unreachable }
             case .unreachable, .missed, .aborted, .digest: break
             }
             return report

@@ -19,7 +19,7 @@ public enum ConsistencyEffect: Sendable {
 /// A node's state of the consistency check.
 public struct ConsistencyState: Sendable {
     /// How often a node repeats its request for a round.
-    static let requestInterval = Instant.Span.milliseconds(500)
+    static let requestInterval = Instant.TimeAmount.milliseconds(500)
 
     /// The latest known round.
     public fileprivate(set) var round = DigestRound.zero
@@ -60,7 +60,7 @@ public struct ConsistencyState: Sendable {
 extension Node {
     /// Whether the cluster's format level allows comparisons.
     public var canCompareStates: Bool {
-        max(replica.keyspace.agreedLevel, replica.limits.leastLevel) >= .stateDigests
+        max(replica.keyspace.agreedLevel, replica.limits.minLevel) >= .stateDigests
     }
 
     /// Requests a comparison. Its result is the first one with a round later than the returned one.
@@ -83,17 +83,19 @@ extension Node {
         guard let interval = replica.limits.digestInterval, !isRemoved else {
             return consistency.deadline = .never
         }
-        let leads = replica.raft.role == .leader
-        if !leads || consistency.coordinator.first?.term != replica.raft.term { consistency.coordinator = [] }
+        let isLeader = replica.raft.role == .leader
+        if !isLeader || consistency.coordinator.first?.term != replica.raft.term {
+            consistency.coordinator = []
+        }
         guard canCompareStates else { return consistency.deadline = now + ConsistencyState.requestInterval }
-        if leads, consistency.coordinator.isEmpty {
+        if isLeader, consistency.coordinator.isEmpty {
             consistency.coordinator = [
                 DigestCoordinator(term: replica.raft.term, minInterval: interval, at: now)
             ]
         }
         sendRequest(now, wall)
         var deadline = consistency.wantedAfter == nil ? .never : consistency.nextRequest
-        if leads {
+        if isLeader {
             // A single node has nothing to compare, unless its digest was requested.
             if links.isEmpty, consistency.wantedAfter == nil {
                 deadline = now + interval
@@ -128,7 +130,7 @@ extension Node {
                 for node in nodes { route(.poll(round), to: node, now, wall) }
             case .publish(let comparison):
                 // Its own result comes last, because that may end its leadership.
-                for report in comparison.reports where report.node != own {
+                for report in comparison.reports where report.node != localID {
                     route(.result(comparison), to: report.node, now, wall)
                 }
                 conclude(comparison, now, wall)
@@ -137,8 +139,8 @@ extension Node {
     }
 
     private mutating func route(_ message: DigestMessage, to node: NodeID, _ now: Instant, _ wall: WallTime) {
-        if node == own {
-            receive(message, from: own, now, wall)
+        if node == localID {
+            receive(message, from: localID, now, wall)
         } else {
             send(.digest(message), to: node, at: now, wall: wall)
         }
@@ -179,7 +181,7 @@ extension Node {
 
     private mutating func report(_ now: Instant, _ wall: WallTime) {
         guard let status = consistency.status, let leader = consistency.leader else { return }
-        let report = DigestReport(node: own, status: status, isOutOfService: outOfService != nil)
+        let report = DigestReport(node: localID, status: status, isOutOfService: outOfService != nil)
         route(.report(consistency.round, report), to: leader, now, wall)
     }
 
@@ -216,8 +218,8 @@ extension Node {
         guard comparison.round >= consistency.round, comparison.round > consistency.ended else { return }
         // The table may contain the digest of this node's previous process, whose data has since been
         // replaced.
-        let listed = comparison.reports.first { $0.node == own }?.digest
-        let tookPart =
+        let listed = comparison.reports.first { $0.node == localID }?.digest
+        let participated =
             comparison.round == consistency.round && listed.map { consistency.status == .digest($0) } == true
         if let wanted = consistency.wantedAfter, comparison.round > wanted,
             comparison.round == consistency.round
@@ -226,17 +228,18 @@ extension Node {
         }
         stopHashing()
         (consistency.round, consistency.ended) = (comparison.round, comparison.round)
-        if tookPart, comparison.reports.contains(where: { $0.node != own && $0.countedDigest != nil }) {
+        if participated, comparison.reports.contains(where: { $0.node != localID && $0.countedDigest != nil })
+        {
             consistency.comparedAt = now
             consistency.comparisons += 1
         }
         updateUndecided(comparison)
         let minority = comparison.minority
         let unfit = comparison.reports.filter { $0.isOutOfService || minority.contains($0.node) }
-        replica.avoid(unfit.map(\.node))
+        replica.setOutOfServicePeers(unfit.map(\.node))
         pending.append(.consistency(.compared(comparison)))
         if isPlanted(.leaderTrustsItself), replica.raft.role == .leader { return }
-        if tookPart, minority.contains(own) {
+        if participated, minority.contains(localID) {
             takeOutOfService(.diverged(at: comparison.round.index), at: now, wall: wall)
         }
     }

@@ -4,7 +4,7 @@ public import Primitives
 // every request reads them.
 
 /// Secret bytes that are hidden from descriptions and reflection, so that they cannot be logged by accident.
-public struct Sealed: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible,
+public struct Redacted: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible,
     CustomReflectable
 {
     /// The secret bytes.
@@ -19,7 +19,7 @@ public struct Sealed: Hashable, Sendable, CustomStringConvertible, CustomDebugSt
     public var customMirror: Mirror { Mirror(self, children: []) }
 }
 
-extension Sealed: Coded {
+extension Redacted: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.sized(bytes) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         bytes = [UInt8](try reader.sized())
@@ -31,11 +31,11 @@ public struct AccessUser: Sendable, Equatable {
     /// The user's name.
     public package(set) var name = ""
     /// The password hash, or nil if the user has no password.
-    public package(set) var password: Sealed?
+    public package(set) var password: Redacted?
     /// The names of the user's roles.
     public package(set) var roles: [String] = []
     /// A number that changes whenever the password changes.
-    public package(set) var passwordNumber: UInt64 = 0
+    public package(set) var passwordVersion: UInt64 = 0
     /// The log time at which the user was created.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
@@ -65,7 +65,7 @@ public struct AccessToken: Sendable, Equatable {
     /// The token's id.
     public package(set) var id = ""
     /// The SHA-256 digest of the token's secret.
-    public package(set) var digest = Sealed([])
+    public package(set) var digest = Redacted([])
     /// The name of the user that owns the token.
     public package(set) var user = ""
     /// A human-readable label.
@@ -75,14 +75,14 @@ public struct AccessToken: Sendable, Equatable {
     /// The resources that the token is restricted to, or nil for all resources.
     public package(set) var scope: Grant?
     /// The time at which the token expires, or nil if it never does.
-    public package(set) var end: WallTime?
+    public package(set) var expiresAt: WallTime?
     /// Whether a login created the token. Changing the password revokes such tokens.
     public package(set) var isLogin = false
     /// The log time at which the token was created.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
     /// Whether the token has all of its user's permissions.
-    public var isWide: Bool { roles == nil && scope == nil }
+    public var isUnrestricted: Bool { roles == nil && scope == nil }
 }
 
 /// The identity behind a request: a user and the token, if any, that authenticated it.
@@ -126,13 +126,13 @@ public struct Access: Sendable {
     var tokenParents: [String: String] = [:]
     /// The per-node rate limits by user name. The entry ``RateLimits/defaultUser`` applies to users without
     /// their own.
-    public internal(set) var limits: [String: UseLimits] = [:]
+    public internal(set) var limits: [String: RateLimits] = [:]
 
     /// Whether any user exists. If so, at least one is an administrator.
-    public var isFounded: Bool { !users.isEmpty }
+    public var isBootstrapped: Bool { !users.isEmpty }
 
     /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@`.
-    public static func isName(_ name: String) -> Bool {
+    public static func isValidName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
                 switch byte {
@@ -145,11 +145,12 @@ public struct Access: Sendable {
     /// A principal's permissions; nil if it is unknown or has expired. Commands are applied by the rules of
     /// the agreed `level`; everything else uses the newest.
     public func permissions(
-        of who: Principal, at time: WallTime, level: FormatLevel = .newest
+        of principal: Principal, at time: WallTime, level: FormatLevel = .newest
     ) -> Permissions? {
-        guard let user = users[who.user] else { return nil }
-        guard let id = who.token else { return Permissions(grants(of: user.roles), nil) }
-        guard let token = tokens[id], token.user == who.user, token.end.map({ time < $0 }) ?? true else {
+        guard let user = users[principal.user] else { return nil }
+        guard let id = principal.token else { return Permissions(grants(of: user.roles), nil) }
+        guard let token = tokens[id], token.user == principal.user, token.expiresAt.map({ time < $0 }) ?? true
+        else {
             return nil
         }
         guard let roles = token.roles else { return Permissions(grants(of: user.roles), token.scope) }
@@ -167,11 +168,13 @@ public struct Access: Sendable {
     }
 
     /// Whether some administrator has a password or an unrestricted token that never expires.
-    var hasWayIn: Bool {
+    var hasPermanentAdministrator: Bool {
         users.values.contains { user in
             user.isAdministrator
                 && (user.password != nil
-                    || tokens.values.contains { $0.user == user.name && $0.end == nil && $0.isWide })
+                    || tokens.values.contains {
+                        $0.user == user.name && $0.expiresAt == nil && $0.isUnrestricted
+                    })
         }
     }
 }
@@ -185,12 +188,12 @@ public struct Permissions: Sendable, Equatable {
     init(_ grants: [Grant], _ scope: Grant?) { (self.grants, self.scope) = (grants, scope) }
 
     /// Returns whether the permission is granted on the named resource.
-    func allow(_ right: Right, _ kind: ThingKind, _ name: UnsafeRawBufferPointer) -> Bool {
+    func allows(_ permission: Permission, _ kind: ResourceKind, _ name: UnsafeRawBufferPointer) -> Bool {
         if let scope {
-            guard scope.kind == nil || scope.kind == kind, unsafe scope.isAbout(name) else { return false }
+            guard scope.kind == nil || scope.kind == kind, unsafe scope.matches(name) else { return false }
         }
         var isAllowed = false
-        for grant in grants where unsafe grant.concerns(right, kind) && grant.isAbout(name) {
+        for grant in grants where unsafe grant.applies(permission, kind) && grant.matches(name) {
             if grant.isDenial { return false }
             isAllowed = true
         }
@@ -198,23 +201,23 @@ public struct Permissions: Sendable, Equatable {
     }
 
     /// Returns whether the permission is granted on the resources in a scope.
-    public func allow(_ right: Right, _ kind: ThingKind, _ reach: Reach) -> Bool {
-        switch reach {
-        case .name(let name): unsafe name.withUnsafeBytes { unsafe allow(right, kind, $0) }
-        case .all(let range): sight(right, kind).seesAll(of: range)
-        case .some: !sight(right, kind).isEmpty || kind == .leases && includesLeases(right)
+    public func allows(_ permission: Permission, _ kind: ResourceKind, _ resources: ResourceScope) -> Bool {
+        switch resources {
+        case .name(let name): unsafe name.withUnsafeBytes { unsafe allows(permission, kind, $0) }
+        case .all(let range): readableRanges(permission, kind).containsAll(of: range)
+        case .some: !readableRanges(permission, kind).isEmpty || kind == .leases && includesLeases(permission)
         }
     }
 
     /// Whether a denial covers this name.
-    func denies(_ right: Right, _ kind: ThingKind, _ name: [UInt8]) -> Bool {
-        grants.contains { $0.isDenial && $0.concerns(right, kind) && $0.names.contains(name) }
+    func denies(_ permission: Permission, _ kind: ResourceKind, _ name: [UInt8]) -> Bool {
+        grants.contains { $0.isDenial && $0.applies(permission, kind) && $0.names.contains(name) }
     }
 
     /// Whether a denial covers a name that Unicode treats as equal to this one.
-    func deniesEquivalent(of name: [UInt8], _ right: Right, _ kind: ThingKind) -> Bool {
+    func deniesEquivalent(of name: [UInt8], _ permission: Permission, _ kind: ResourceKind) -> Bool {
         grants.contains { grant in
-            guard grant.isDenial, grant.concerns(right, kind) else { return false }
+            guard grant.isDenial, grant.applies(permission, kind) else { return false }
             let (name, denied) = (
                 String(decoding: name, as: UTF8.self), String(decoding: grant.name, as: UTF8.self)
             )
@@ -224,41 +227,46 @@ public struct Permissions: Sendable, Equatable {
 
     /// Returns whether permissions on other resources imply access to some leases, namely those that the
     /// resources are attached to.
-    private func includesLeases(_ right: Right) -> Bool {
-        guard right == .read || right == .acquire, !denies(right, .leases, Lease.generatedPrefix) else {
+    private func includesLeases(_ permission: Permission) -> Bool {
+        guard permission == .read || permission == .acquire,
+            !denies(permission, .leases, Lease.generatedPrefix)
+        else {
             return false
         }
-        return ThingKind.leased.contains { allow(right, $0, .some) } || allow(.write, .kv, .some)
-            || right == .read && allow(.read, .kv, .some)
+        return ResourceKind.leased.contains { allows(permission, $0, .some) } || allows(.write, .kv, .some)
+            || permission == .read && allows(.read, .kv, .some)
     }
 
     /// Whether a grant covers a lease whichever user owns it. To use a lease, the grant must name it:
     /// `leases` and `leases:l-*` only say that a user may have leases. To read it, `read` is enough, unless
     /// it is only implied by `acquire`.
-    func sharesLease(_ id: String, for right: Right) -> Bool {
+    func sharesLease(_ id: String, for permission: Permission) -> Bool {
         grants.contains { grant in
-            guard !grant.isDenial, grant.concerns(right, .leases), grant.names.contains(id.utf8) else {
+            guard !grant.isDenial, grant.applies(permission, .leases), grant.names.contains(id.utf8) else {
                 return false
             }
-            if right == .read, !grant.rights.isDisjoint(with: Rights([.read, .watch, .admin])) {
+            if permission == .read,
+                !grant.permissions.isDisjoint(with: PermissionSet([.read, .watch, .admin]))
+            {
                 return true
             }
             return !grant.name.isEmpty && !(grant.isPrefix && Lease.isGenerated(id))
-        } && allow(right, .leases, .name(id))
+        } && allows(permission, .leases, .name(id))
     }
 
     /// Returns the ranges of resource names on which the permission is granted.
-    public func sight(_ right: Right, _ kind: ThingKind) -> Sight {
-        let found = grants.filter { $0.concerns(right, kind) }
-        let sight = Sight(
+    public func readableRanges(_ permission: Permission, _ kind: ResourceKind) -> ReadableRanges {
+        let found = grants.filter { $0.applies(permission, kind) }
+        let readableRanges = ReadableRanges(
             found.filter { !$0.isDenial }.map(\.names), without: found.filter(\.isDenial).map(\.names))
-        guard let scope else { return sight }
-        return scope.kind == nil || scope.kind == kind ? sight.within(scope.names) : sight.within(.nothing)
+        guard let scope else { return readableRanges }
+        return scope.kind == nil || scope.kind == kind
+            ? readableRanges.within(scope.names) : readableRanges.within(.empty)
     }
 }
 
 /// A selection of resources of one kind.
-public enum Reach: Sendable, Hashable {
+public enum ResourceScope: Sendable, Hashable {
     /// The resource with this name.
     case name([UInt8])
     /// All resources whose names are in this range.
@@ -267,51 +275,51 @@ public enum Reach: Sendable, Hashable {
     case some
 
     /// All resources of the kind.
-    public static let whole = Reach.all(.all)
+    public static let whole = ResourceScope.all(.all)
     /// Returns the scope of the resource with this name.
-    public static func name(_ name: String) -> Reach { .name(Array(name.utf8)) }
+    public static func name(_ name: String) -> ResourceScope { .name(Array(name.utf8)) }
 }
 
 extension KeyRange {
-    fileprivate static let nothing = KeyRange(start: [], end: [])
+    fileprivate static let empty = KeyRange(start: [], end: [])
 }
 
 // MARK: - Rows
 
-extension AccessUser: Coded {
+extension AccessUser: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.values(name, password, roles, passwordNumber, createdAt)
+        writer.values(name, password, roles, passwordVersion, createdAt)
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         (name, password) = (try reader.next(), try reader.next())
-        (roles, passwordNumber, createdAt) = (try reader.next(), try reader.next(), try reader.next())
+        (roles, passwordVersion, createdAt) = (try reader.next(), try reader.next(), try reader.next())
     }
 }
 
-extension AccessRole: Coded {
+extension AccessRole: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.values(name, grants) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         (name, grants) = (try reader.next(), try reader.next())
     }
 }
 
-extension AccessToken: Coded {
+extension AccessToken: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.values(id, digest, user, name, roles, scope, end, isLogin, createdAt)
+        writer.values(id, digest, user, name, roles, scope, expiresAt, isLogin, createdAt)
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         (id, digest, user, name) = (
             try reader.next(), try reader.next(), try reader.next(), try reader.next()
         )
-        (roles, scope, end) = (try reader.next(), try reader.next(), try reader.next())
+        (roles, scope, expiresAt) = (try reader.next(), try reader.next(), try reader.next())
         (isLogin, createdAt) = (try reader.next(), try reader.next())
     }
 }
 
 /// The stored form of `Access.isEnabled` and `Access.version`.
-private struct AccessSettings: Coded {
+private struct AccessSettings: BinaryCodable {
     var isEnabled = false, version: UInt64 = 0
     init() {}
     package func encode(into writer: inout ByteWriter) { writer.values(isEnabled, version) }
@@ -324,28 +332,29 @@ extension Access {
     /// Decodes the state from its rows. Returns nil if they are malformed, which can happen when they come
     /// from a checkpoint.
     init?(_ state: Coordination) {
-        guard let settings = state.only(.access, or: AccessSettings()),
+        guard let settings = state.singleton(.access, or: AccessSettings()),
             let users: [String: AccessUser] = Self.read(.user, state),
             let roles: [String: AccessRole] = Self.read(.role, state),
             let tokens: [String: AccessToken] = Self.read(.token, state),
             let parents: [String: String] = Self.read(.tokenParent, state),
-            let limits: [String: UseLimits] = Self.read(.useLimits, state)
+            let limits: [String: RateLimits] = Self.read(.rateLimits, state)
         else { return nil }
         (isEnabled, version) = (settings.isEnabled, settings.version)
         (self.users, self.roles, self.tokens, self.limits) = (users, roles, tokens, limits)
         tokenParents = parents
     }
 
-    private static func read<Value: Coded>(_ kind: RowKind, _ state: Coordination) -> [String: Value]? {
-        var (values, isSound): ([String: Value], Bool) = ([:], true)
+    private static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]?
+    {
+        var (values, isValid): ([String: Value], Bool) = ([:], true)
         state.forEach(RowKey(kind)) { key, bytes in
             var reader = ByteReader(bytes)
             let name = String(decoding: key.bytes.dropFirst().dropLast(), as: UTF8.self)
             values[name] = try? Value(reading: &reader)
-            isSound = values[name] != nil && (try? reader.expectEnd()) != nil
-            return isSound
+            isValid = values[name] != nil && (try? reader.expectEnd()) != nil
+            return isValid
         }
-        return isSound ? values : nil
+        return isValid ? values : nil
     }
 }
 
@@ -382,21 +391,21 @@ extension Keyspace {
     }
 
     /// Removes the matching tokens and all tokens derived from them.
-    mutating func removeTokens(where isDoomed: (AccessToken) -> Bool) {
+    mutating func removeTokens(where shouldRemove: (AccessToken) -> Bool) {
         // The order does not affect the state, because each token is a separate row.
-        var doomed = access.tokens.values.filter(isDoomed).map(\.id)
+        var toRemove = access.tokens.values.filter(shouldRemove).map(\.id)
         let children = Dictionary(grouping: access.tokenParents, by: \.value)
-        while let id = doomed.popLast() {
+        while let id = toRemove.popLast() {
             guard access.tokens.removeValue(forKey: id) != nil else { continue }
             access.tokenParents[id] = nil
             coordination.remove(RowKey(.token, id))
             coordination.remove(RowKey(.tokenParent, id))
-            doomed += children[id, default: []].map(\.key)
+            toRemove += children[id, default: []].map(\.key)
         }
     }
 
     /// Increments the version, and optionally enables or disables access control.
-    mutating func changeAccess(isEnabled: Bool? = nil) {
+    mutating func recordAccessChange(isEnabled: Bool? = nil) {
         access.isEnabled = isEnabled ?? access.isEnabled
         access.version += 1
         var settings = AccessSettings()

@@ -5,8 +5,9 @@ package import Primitives
 
 enum AccessActions {
     static let all: [any Action.Type] = [
-        FoundAccess.self, SwitchAccess.self, PutUser.self, DeleteUser.self, PutRole.self, DeleteRole.self,
-        MakeToken.self, EndToken.self, PutLimits.self, DeleteLimits.self,
+        BootstrapAccess.self, SetAccessEnabled.self, PutUser.self, DeleteUser.self, PutRole.self,
+        DeleteRole.self,
+        CreateToken.self, RevokeToken.self, PutRateLimits.self, DeleteRateLimits.self,
         PutQuota.self, DeleteQuota.self,
     ]
 }
@@ -19,40 +20,40 @@ extension Limits {
     /// The maximum number of tokens.
     package static let tokens = 65_536
     /// The maximum number of tokens per user.
-    package static let tokensOfUser = 1_000
+    package static let tokensPerUser = 1_000
 }
 
 /// An action on access control. Releases below ``FormatLevel/users`` know neither these actions nor their
 /// rows.
-package protocol AccessAction: Action where Given == AccessChange {}
+package protocol AccessAction: Action where Output == AccessChange {}
 
 extension AccessAction {
-    package static var leastLevel: FormatLevel { .users }
+    package static var minLevel: FormatLevel { .users }
 }
 
 /// The result of an access action: the name of the created, updated or removed resource.
-package struct AccessChange: ActionResult, Fielded {
+package struct AccessChange: ActionResult, FieldCodable {
     package static let code = ActionCode(53)
     package var name = "", isNew = false
     /// For a token, its user and expiry time.
-    package var user = "", end: WallTime?
+    package var user = "", expiresAt: WallTime?
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try f.hidden(&isNew)
         try f.hidden(&user)
-        try f.hidden(&end)
+        try f.hidden(&expiresAt)
     }
 }
 
 /// The parameters of a token to create.
-package struct NewToken: Fielded, Equatable {
-    package var id = "", digest = Sealed([]), name = ""
+package struct NewToken: FieldCodable, Equatable {
+    package var id = "", digest = Redacted([]), name = ""
     /// In milliseconds. Nil means that the token never expires.
     package var timeToLive: Int64?
     package var roles: [String]?, scope: Grant?, isLogin = false
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f.hidden(&digest)
         try f.hidden(&name)
@@ -64,73 +65,73 @@ package struct NewToken: Fielded, Equatable {
 }
 
 /// Creates the first administrator, with a token that never expires.
-package struct FoundAccess: AccessAction {
-    package static let code = ActionCode(53, 1), needsRoom = true
-    package var user = "", password: Sealed?, token = NewToken()
+package struct BootstrapAccess: AccessAction {
+    package static let code = ActionCode(53, 1), consumesSpace = true
+    package var user = "", password: Redacted?, token = NewToken()
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&user)
         try f.hidden(&password)
         try f.hidden(&token)
     }
 
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { nil }
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? { nil }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard !state.access.isFounded else { throw .access(.founded) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard !state.access.isBootstrapped else { throw .access(.alreadyBootstrapped) }
         state.setUser(user) { ($0.password, $0.roles) = (password, [AccessRole.administrator]) }
-        let made = try state.make(token, for: user)
-        state.changeAccess()
-        return made
+        let created = try state.createToken(token, for: user)
+        state.recordAccessChange()
+        return created
     }
 }
 
 /// Enables or disables access control.
-package struct SwitchAccess: AccessAction, AuthorizedAction {
+package struct SetAccessEnabled: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 2)
     package var isEnabled = false
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&isEnabled) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&isEnabled) }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard state.access.isFounded else { throw .access(.notFounded) }
-        if isEnabled != state.access.isEnabled { state.changeAccess(isEnabled: isEnabled) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
+        if isEnabled != state.access.isEnabled { state.recordAccessChange(isEnabled: isEnabled) }
         return AccessChange()
     }
 }
 
 /// Creates or updates a user. Omitted fields keep their values.
 package struct PutUser: AccessAction {
-    package static let code = ActionCode(53, 3), needsRoom = true
-    package var user = "", password: Sealed?, roles: [String]?
+    package static let code = ActionCode(53, 3), consumesSpace = true
+    package var user = "", password: Redacted?, roles: [String]?
     /// Whether to remove the user's password.
-    package var dropsPassword = false
+    package var removesPassword = false
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&user)
         try f.hidden(&password)
         try f.hidden(&roles)
-        try f.hidden(&dropsPassword)
+        try f.hidden(&removesPassword)
     }
 
     /// A user that authenticated without a token may change its own password.
-    package func needs(in _: Keyspace, by judge: Judge) -> [Need]? {
-        let who = judge.who
-        let isOwn = who == Principal(user: user) && roles == nil && !dropsPassword
-        return isOwn ? [] : [Need(.admin, .auth)]
+    package func requiredPermissions(in _: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        let principal = authorizer.principal
+        let isOwn = principal == Principal(user: user) && roles == nil && !removesPassword
+        return isOwn ? [] : [RequiredPermission(.admin, .auth)]
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard state.access.isFounded else { throw .access(.notFounded) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         let isNew = state.access.users[user] == nil
         if isNew, state.access.users.count >= Limits.users { throw .access(.tooMany(Limits.users)) }
         if let role = roles?.first(where: { state.access.role($0) == nil }) {
             throw .access(.roleNotFound(role))
         }
-        try state.keepWayIn { state in
-            let changesPassword = password != nil || dropsPassword
+        try state.changeWithoutLockout { state in
+            let changesPassword = password != nil || removesPassword
             state.setUser(user) { user in
                 if changesPassword { user.password = password }
                 user.roles = roles ?? user.roles
@@ -146,13 +147,13 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 4)
     package var user = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("user", &user) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("user", &user) }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard state.access.users[user] != nil else { throw .access(.userNotFound(user)) }
-        try state.keepWayIn { state in
+        try state.changeWithoutLockout { state in
             state.removeUser(user)
             state.removeTokens { $0.user == user }
         }
@@ -162,28 +163,28 @@ package struct DeleteUser: AccessAction, AuthorizedAction {
 
 /// Creates a role or replaces its grants.
 package struct PutRole: AccessAction, AuthorizedAction {
-    package static let code = ActionCode(53, 5), needsRoom = true
+    package static let code = ActionCode(53, 5), consumesSpace = true
     package var role = "", grants: [Grant] = []
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&role)
         try f.hidden(&grants)
     }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard state.access.isFounded else { throw .access(.notFounded) }
-        guard role != AccessRole.administrator else { throw .access(.fixedRole) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
+        guard role != AccessRole.administrator else { throw .access(.builtInRole) }
         let isNew = state.access.roles[role] == nil
         guard grants.count <= Limits.roles, !isNew || state.access.roles.count < Limits.roles else {
             throw .access(.tooMany(Limits.roles))
         }
-        guard state.hasRoom else { throw .coordination(.full) }
-        var made = AccessRole()
-        (made.name, made.grants) = (role, grants)
-        state.set(made)
-        state.changeAccess()
+        guard state.hasCapacity else { throw .coordination(.full) }
+        var created = AccessRole()
+        (created.name, created.grants) = (role, grants)
+        state.set(created)
+        state.recordAccessChange()
         return AccessChange { ($0.name, $0.isNew) = (role, isNew) }
     }
 }
@@ -193,68 +194,70 @@ package struct DeleteRole: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 6)
     package var role = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("role", &role) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("role", &role) }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard role != AccessRole.administrator else { throw .access(.fixedRole) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard role != AccessRole.administrator else { throw .access(.builtInRole) }
         guard state.access.roles[role] != nil else { throw .access(.roleNotFound(role)) }
         // Report the first user by name, so that all replicas produce the same outcome.
         let user = state.access.users.values.filter { $0.roles.contains(role) }.map(\.name).min()
         if let user { throw .access(.roleInUse(role, by: user)) }
         state.removeRole(role)
-        state.changeAccess()
+        state.recordAccessChange()
         return AccessChange { $0.name = role }
     }
 }
 
-package struct MakeToken: AccessAction {
-    package static let code = ActionCode(53, 7), needsRoom = true
+package struct CreateToken: AccessAction {
+    package static let code = ActionCode(53, 7), consumesSpace = true
     package var user = "", token = NewToken()
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&user)
         try f.hidden(&token)
     }
 
     /// Users may create their own tokens, but a token must not create one with more permissions or a longer
     /// lifetime.
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
-        let who = judge.who
-        var isOwn = who.user == user
-        if let id = who.token, let mother = state.access.tokens[id] {
-            let ends = mother.end.map { end in
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        let principal = authorizer.principal
+        var isOwn = principal.user == user
+        if let id = principal.token, let parent = state.access.tokens[id] {
+            let expiresInTime = parent.expiresAt.map { end in
                 token.timeToLive.map { $0 <= end.milliseconds - state.lastTime.milliseconds } ?? false
             }
-            isOwn = isOwn && mother.isWide && ends ?? true
+            isOwn = isOwn && parent.isUnrestricted && expiresInTime ?? true
         }
-        return isOwn ? [] : [Need(.admin, .auth)]
+        return isOwn ? [] : [RequiredPermission(.admin, .auth)]
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard state.access.isFounded else { throw .access(.notFounded) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
         guard state.access.users[user] != nil else { throw .access(.userNotFound(user)) }
         if let role = token.roles?.first(where: { state.access.role($0) == nil }) {
             throw .access(.roleNotFound(role))
         }
-        let creator = state.sender?.who.token.flatMap { state.access.tokens[$0] }
+        let creator = state.sender?.principal.token.flatMap { state.access.tokens[$0] }
         let parent = creator?.user == user ? creator : nil
         var new = token
         if let parent { try new.restrict(to: parent, at: state.lastTime) }
-        let made = try state.make(new, for: user)
+        let created = try state.createToken(new, for: user)
         // A token without an expiry must be able to create its own replacement.
-        if let parent, parent.end != nil { state.setParent(parent.id, ofToken: token.id) }
-        state.changeAccess()
-        return made
+        if let parent, parent.expiresAt != nil { state.setParent(parent.id, ofToken: token.id) }
+        state.recordAccessChange()
+        return created
     }
 }
 
 extension NewToken {
     /// Limits a token to the lifetime and the permissions of the token that creates it.
-    fileprivate mutating func restrict(to parent: AccessToken, at time: WallTime) throws(Refusal) {
-        let denied = Refusal.access(.denied(user: parent.user, .admin, .auth, name: []))
-        if let end = parent.end { timeToLive = min(timeToLive ?? .max, end.milliseconds - time.milliseconds) }
+    fileprivate mutating func restrict(to parent: AccessToken, at time: WallTime) throws(Rejection) {
+        let denied = Rejection.access(.denied(user: parent.user, .admin, .auth, name: []))
+        if let end = parent.expiresAt {
+            timeToLive = min(timeToLive ?? .max, end.milliseconds - time.milliseconds)
+        }
         if let inherited = parent.roles, inherited != [AccessRole.administrator] {
             // Leaving out a role could leave out a denial.
             guard Set(roles ?? inherited) == Set(inherited) else { throw denied }
@@ -267,32 +270,33 @@ extension NewToken {
     }
 }
 
-package struct EndToken: AccessAction {
+package struct RevokeToken: AccessAction {
     package static let code = ActionCode(53, 8)
     package var id = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 
     /// Users may revoke their own tokens.
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
-        let who = judge.who
-        let isOwn = state.access.tokens[id].map { $0.user == who.user } ?? true
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        let principal = authorizer.principal
+        let isOwn = state.access.tokens[id].map { $0.user == principal.user } ?? true
         // A restricted token may revoke only itself.
-        let isWide = who.token.map { $0 == id || state.access.tokens[$0]?.isWide == true } ?? true
-        return isOwn && isWide ? [] : [Need(.admin, .auth)]
+        let isUnrestricted =
+            principal.token.map { $0 == id || state.access.tokens[$0]?.isUnrestricted == true } ?? true
+        return isOwn && isUnrestricted ? [] : [RequiredPermission(.admin, .auth)]
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
         guard let token = state.access.tokens[id] else { throw .access(.tokenNotFound(id)) }
-        try state.keepWayIn { state in state.removeTokens { $0.id == id } }
+        try state.changeWithoutLockout { state in state.removeTokens { $0.id == id } }
         return AccessChange { ($0.name, $0.user) = (id, token.user) }
     }
 }
 
 // MARK: - Shared helpers
 
-extension Refusal {
-    static func access(_ refusal: AccessRefusal) -> Refusal { .coordination(.access(refusal)) }
+extension Rejection {
+    static func access(_ rejection: AccessRejection) -> Rejection { .coordination(.access(rejection)) }
 }
 
 extension Keyspace {
@@ -301,42 +305,47 @@ extension Keyspace {
         if user.name.isEmpty { (user.name, user.createdAt) = (name, lastTime) }
         let old = user.password
         change(&user)
-        if user.password != old { user.passwordNumber = coordination.nextNumber() }
+        if user.password != old { user.passwordVersion = coordination.nextNumber() }
         set(user)
     }
 
     /// Applies a change, unless it would lock out all administrators.
-    fileprivate mutating func keepWayIn(_ change: (inout Keyspace) -> Void) throws(Refusal) {
+    fileprivate mutating func changeWithoutLockout(_ change: (inout Keyspace) -> Void) throws(Rejection) {
         let before = (access, coordination)
         change(&self)
-        guard access.hasWayIn else {
+        guard access.hasPermanentAdministrator else {
             (access, coordination) = before
             throw .access(.lastAdministrator)
         }
-        changeAccess()
+        recordAccessChange()
     }
 
-    fileprivate mutating func make(_ new: NewToken, for user: String) throws(Refusal) -> AccessChange {
-        guard hasRoom else { throw .coordination(.full) }
+    fileprivate mutating func createToken(_ new: NewToken, for user: String) throws(Rejection) -> AccessChange
+    {
+        guard hasCapacity else { throw .coordination(.full) }
         let count = access.tokens.count
         // Purge expired tokens only occasionally, because it scans all tokens.
         if count >= 64, count & (count - 1) == 0 || count >= Limits.tokens {
             let time = lastTime
-            removeTokens { $0.end.map { $0 <= time } ?? false }
+            removeTokens { $0.expiresAt.map { $0 <= time } ?? false }
         }
         guard access.tokens.count < Limits.tokens else { throw .access(.tooMany(Limits.tokens)) }
-        if access.tokens.count >= Limits.tokensOfUser {
+        if access.tokens.count >= Limits.tokensPerUser {
             let (own, time) = (access.tokens.values.filter { $0.user == user }, lastTime)
-            guard own.count(where: { $0.end.map { time < $0 } ?? true }) < Limits.tokensOfUser else {
-                throw .access(.tooMany(Limits.tokensOfUser))
+            guard own.count(where: { $0.expiresAt.map { time < $0 } ?? true }) < Limits.tokensPerUser else {
+                throw .access(.tooMany(Limits.tokensPerUser))
             }
         }
         var token = AccessToken()
         (token.id, token.digest, token.user, token.name) = (new.id, new.digest, user, new.name)
         (token.roles, token.scope, token.isLogin) = (new.roles, new.scope, new.isLogin)
-        token.end = new.timeToLive.map { WallTime(milliseconds: lastTime.milliseconds + min($0, 1 << 42)) }
+        token.expiresAt = new.timeToLive.map {
+            WallTime(milliseconds: lastTime.milliseconds + min($0, 1 << 42))
+        }
         token.createdAt = lastTime
         set(token)
-        return AccessChange { ($0.name, $0.isNew, $0.user, $0.end) = (new.id, true, user, token.end) }
+        return AccessChange {
+            ($0.name, $0.isNew, $0.user, $0.expiresAt) = (new.id, true, user, token.expiresAt)
+        }
     }
 }

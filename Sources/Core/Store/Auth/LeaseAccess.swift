@@ -11,9 +11,9 @@ extension Limits {
     fileprivate static let scannedLeases = 10_000
 }
 
-extension ThingKind {
+extension ResourceKind {
     /// The resources that are held under a lease.
-    static let leased: [ThingKind] = [
+    static let leased: [ResourceKind] = [
         .locks, .elections, .semaphores, .barriers, .groups, .workers, .participants,
     ]
 }
@@ -29,16 +29,16 @@ extension RowKey {
     fileprivate init(ownerOfWaiter row: RowKey) { self.init(bytes: RowKey(.waiterOwner).bytes + row.bytes) }
 
     /// Returns the permission required on the resource that this row holds under a lease.
-    fileprivate func needForHold(_ right: Right) -> Need {
+    fileprivate func permissionForHold(_ permission: Permission) -> RequiredPermission {
         let name = String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
         switch kind {
-        case .seatHold, .seatWaiter:
-            let seat = SeatName(of: self)
-            return Need(right, seat.kind.things, seat.name).concealed
-        case .barrierMember: return Need(right, .barriers, name).concealed
-        case .groupMember: return Need(right, .groups, name).concealed
-        case .worker: return Need(right, .workers, name).concealed
-        case .participant: return Need(right, .participants, name).concealed
+        case .lockHolder, .lockWaiter:
+            let lock = LockID(of: self)
+            return RequiredPermission(permission, lock.kind.resourceKind, lock.name).concealed
+        case .barrierMember: return RequiredPermission(permission, .barriers, name).concealed
+        case .groupMember: return RequiredPermission(permission, .groups, name).concealed
+        case .worker: return RequiredPermission(permission, .workers, name).concealed
+        case .participant: return RequiredPermission(permission, .participants, name).concealed
         default: preconditionFailure("the row is not a hold under a lease: \(self)")
         }
     }
@@ -73,39 +73,46 @@ extension Coordination {
 extension Keyspace {
     /// Returns the permissions required to read a lease (`.read`), or to renew it and attach to it
     /// (`.acquire`). If the caller is not allowed, the result includes a permission that it lacks.
-    package func needs(to right: Right, lease id: String, by judge: Judge) -> [Need] {
-        let byID = Need(right, .leases, id)
-        let asAdministrator = Need(.admin, .leases, id)
-        guard judge.knowsOwners, let permissions = judge.permissions,
-            !permissions.denies(right, .leases, Array(id.utf8))
+    package func requiredPermissions(to permission: Permission, lease id: String, by authorizer: Authorizer)
+        -> [RequiredPermission]
+    {
+        let byID = RequiredPermission(permission, .leases, id)
+        let asAdministrator = RequiredPermission(.admin, .leases, id)
+        guard authorizer.checksOwners, let permissions = authorizer.permissions,
+            !permissions.denies(permission, .leases, Array(id.utf8))
         else { return [byID] }
-        if judge.allows(asAdministrator) { return [asAdministrator] }
-        if permissions.sharesLease(id, for: right) { return [byID] }
+        if authorizer.allows(asAdministrator) { return [asAdministrator] }
+        if permissions.sharesLease(id, for: permission) { return [byID] }
         guard let lease = lease(id) else {
-            return [Lease.isGenerated(id) ? Need(right, .leases, .some) : byID]
+            return [Lease.isGenerated(id) ? RequiredPermission(permission, .leases, .some) : byID]
         }
         let owner = coordination.owner(ofLease: id)
-        let isOwn = owner == judge.who.user
+        let isOwn = owner == authorizer.principal.user
         // A lease created before owners were recorded, or before authentication was enabled, is authorized by
         // its id.
-        if isOwn || owner == nil && !lease.isPrivate, judge.allows(byID) { return [byID] }
-        let lacking = judge.allows(byID) ? asAdministrator : byID
+        if isOwn || owner == nil && !lease.isPrivate, authorizer.allows(byID) { return [byID] }
+        let lacking = authorizer.allows(byID) ? asAdministrator : byID
         guard Lease.isGenerated(id) else { return [lacking] }
-        if isOwn, right == .read { return [Need(.read, .leases, .some)] }
+        if isOwn, permission == .read { return [RequiredPermission(.read, .leases, .some)] }
         let holds = holds(ofLease: id, limit: Limits.sampledLeaseContents)
-        let contents = holds.map { $0.needForHold(right) } + needs(to: right, keysOfLease: id)
-        if isOwn { return lease.isPrivate ? contents : [GrantLease().permission(for: judge)] + contents }
+        let contents =
+            holds.map { $0.permissionForHold(permission) }
+            + requiredPermissions(to: permission, keysOfLease: id)
+        if isOwn { return lease.isPrivate ? contents : [GrantLease().permission(for: authorizer)] + contents }
         // Otherwise, a lease that was created for one resource counts as part of that resource.
         let followsContents =
-            lease.isPrivate ? owner == nil || right == .read : owner == nil && !holds.isEmpty
-        return followsContents && !contents.isEmpty && contents.allSatisfy(judge.allows)
+            lease.isPrivate ? owner == nil || permission == .read : owner == nil && !holds.isEmpty
+        return followsContents && !contents.isEmpty && contents.allSatisfy(authorizer.allows)
             ? contents : [lacking]
     }
 
-    private func needs(to right: Right, keysOfLease id: String) -> [Need] {
-        var needs: [Need] = []
+    private func requiredPermissions(to permission: Permission, keysOfLease id: String)
+        -> [RequiredPermission]
+    {
+        var needs: [RequiredPermission] = []
         forEachKey(ofLease: id) { row in
-            needs.append(Need(right == .read ? .read : .write, .kv, .name(row.key)).concealed)
+            needs.append(
+                RequiredPermission(permission == .read ? .read : .write, .kv, .name(row.key)).concealed)
             return needs.count < Limits.sampledLeaseContents
         }
         return needs
@@ -113,19 +120,20 @@ extension Keyspace {
 
     /// The permissions that a caller lacks to end the keys and holds under a lease, including those that
     /// other users attached.
-    func missingPermissions(toEndContentsOf id: String, by judge: Judge) -> [Need] {
-        var needs: [Need] = []
+    func missingPermissions(toEndContentsOf id: String, by authorizer: Authorizer) -> [RequiredPermission] {
+        var needs: [RequiredPermission] = []
         // A lease can have many keys, so stop at the first forbidden one.
         forEachKey(ofLease: id) { row in
-            guard unsafe (try? judge.demand(.write, row.record.key)) == nil else { return true }
-            needs.append(Need(.write, .kv, .name(row.key)).concealed)
+            guard unsafe (try? authorizer.require(.write, row.record.key)) == nil else { return true }
+            needs.append(RequiredPermission(.write, .kv, .name(row.key)).concealed)
             return false
         }
-        guard judge.knowsOwners else { return needs }
+        guard authorizer.checksOwners else { return needs }
         let forbidden = holds(ofLease: id).first {
-            !judge.allows($0.needForHold(.acquire)) && !judge.allows($0.needForHold(.write))
+            !authorizer.allows($0.permissionForHold(.acquire))
+                && !authorizer.allows($0.permissionForHold(.write))
         }
-        return needs + (forbidden.map { [$0.needForHold(.write)] } ?? [])
+        return needs + (forbidden.map { [$0.permissionForHold(.write)] } ?? [])
     }
 }
 
@@ -133,18 +141,20 @@ extension Keyspace {
 
 extension Keyspace {
     /// Returns the reason that the reader may not see a lease, or nil if it may.
-    package func readerDenial(ofLease id: String) -> AccessRefusal? {
-        viewer.flatMap { $0.judge.refusal(of: needs(to: .read, lease: id, by: $0.judge)) }
+    package func readerDenial(ofLease id: String) -> AccessRejection? {
+        authorizedReader.flatMap {
+            $0.authorizer.rejection(of: requiredPermissions(to: .read, lease: id, by: $0.authorizer))
+        }
     }
 
     /// Returns a lease as the reader may see it. Its name and metadata often reveal the resources that it
     /// holds, so they are omitted unless the reader may read those.
     package func redacted(_ lease: Lease) -> Lease {
-        guard let judge = viewer?.judge else { return lease }
+        guard let authorizer = authorizedReader?.authorizer else { return lease }
         let holds = holds(ofLease: lease.id, limit: Limits.sampledLeaseContents)
-        guard !holds.allSatisfy({ judge.allows($0.needForHold(.read)) }) else { return lease }
+        guard !holds.allSatisfy({ authorizer.allows($0.permissionForHold(.read)) }) else { return lease }
         var lease = lease
-        (lease.terms.name, lease.terms.meta) = ("", "")
+        (lease.settings.name, lease.settings.meta) = ("", "")
         return lease
     }
 

@@ -10,7 +10,7 @@ extension RequestID {
     }
 
     /// Returns this id tagged with the sender's user, or unchanged for an anonymous request.
-    package func sent(by sender: KnownPrincipal?) -> RequestID {
+    package func sent(by sender: ResolvedPrincipal?) -> RequestID {
         sender.map { RequestID(high: high, low: $0.requestTag | low & 0xffff_ffff) } ?? self
     }
 
@@ -20,10 +20,11 @@ extension RequestID {
 extension Keyspace {
     /// Returns the reason that the reader may not see a request's outcome, or nil if it may. Earlier releases
     /// do not tag their ids, so all outcomes are visible below ``FormatLevel/owners``.
-    package func readerDenial(ofRequest request: RequestName) -> AccessRefusal? {
-        guard case .id(let id) = request, let judge = viewer?.judge, agreedLevel >= .owners,
-            !id.wasSent(by: judge.who.user)
+    package func readerDenial(ofRequest request: RequestReference) -> AccessRejection? {
+        guard case .id(let id) = request, let authorizer = authorizedReader?.authorizer,
+            agreedLevel >= .owners,
+            !id.wasSent(by: authorizer.principal.user)
         else { return nil }
-        return judge.refusal(of: [Need(.read, .requests)])
+        return authorizer.rejection(of: [RequiredPermission(.read, .requests)])
     }
 }

@@ -31,39 +31,39 @@ struct CheckpointContents: Sendable {
     private var changeCount = 0
     private var times: [(revision: UInt64, time: Int64, count: Int)] = []
 
-    mutating func takeItems(_ reader: inout RawReader) throws(ByteReaderError) {
+    mutating func readItems(_ reader: inout RawReader) throws(ByteReaderError) {
         while unsafe !reader.isAtEnd {
             let record = try unsafe readRecord(&reader)
             guard !record.isTombstone, items.append(record) else { throw .malformed }
             itemCount += 1
             logicalBytes += record.keyCount + record.valueCount
-            guard isKept(record) else { continue }
+            guard isRetained(record) else { continue }
             unsafe changedItems.append(record)
             changeCount += 1
         }
     }
 
-    mutating func takeHistory(_ reader: inout RawReader) throws(ByteReaderError) {
+    mutating func readHistory(_ reader: inout RawReader) throws(ByteReaderError) {
         while unsafe !reader.isAtEnd {
             let record = try unsafe readRecord(&reader)
             if let last = unsafe history.last {
-                let order = unsafe Place.compare(last.key, record.key)
+                let order = unsafe SearchKey.compare(last.key, record.key)
                 guard order < 0 || order == 0 && last.modRevision < record.modRevision else {
                     throw .malformed
                 }
             }
             unsafe history.append(record)
             historyBytes += record.cost
-            if isKept(record) { changeCount += 1 }
+            if isRetained(record) { changeCount += 1 }
         }
     }
 
-    mutating func takeRequests(_ reader: inout RawReader) throws(ByteReaderError) {
+    mutating func readRequests(_ reader: inout RawReader) throws(ByteReaderError) {
         guard version > 1 else { throw .malformed }
         try unsafe requests.read(&reader)
     }
 
-    mutating func takeRows(_ reader: inout RawReader) throws(ByteReaderError) {
+    mutating func readRows(_ reader: inout RawReader) throws(ByteReaderError) {
         guard version > 1 else { throw .malformed }
         while unsafe !reader.isAtEnd {
             let key = try unsafe reader.sized(upTo: Limits.keyBytes)
@@ -80,7 +80,7 @@ struct CheckpointContents: Sendable {
 
     private func readRecord(_ reader: inout RawReader) throws(ByteReaderError) -> Record {
         var keyCount = try unsafe reader.count(upTo: 2 * Limits.keyBytes + 1)
-        let hasNotes = version > 1 && keyCount & 1 == 1
+        let hasMetadata = version > 1 && keyCount & 1 == 1
         if version > 1 { keyCount >>= 1 }
         guard keyCount <= Limits.keyBytes else { throw .malformed }
         let valueCount = try unsafe reader.count(upTo: Limits.valueBytes)
@@ -93,12 +93,15 @@ struct CheckpointContents: Sendable {
         let key = unsafe try reader.raw(keyCount)
         let value = unsafe try reader.raw(valueCount)
         // The metadata is the lease id, optionally followed by a zero byte and the content type.
-        let notes = unsafe hasNotes ? try reader.sized(upTo: Limits.leaseIDBytes + 1 + Limits.typeBytes) : nil
-        guard unsafe notes?.isEmpty != true else { throw .malformed }
-        let end = unsafe notes?.firstIndex(of: 0)
-        let lease = unsafe notes.map { unsafe UnsafeRawBufferPointer(rebasing: $0[..<(end ?? $0.count)]) }
-        let type = unsafe end.map { unsafe UnsafeRawBufferPointer(rebasing: notes![($0 + 1)...]) }
-        guard unsafe lease?.count ?? 0 <= Limits.leaseIDBytes, unsafe type?.count ?? 1 <= Limits.typeBytes,
+        let metadata =
+            unsafe hasMetadata
+            ? try reader.sized(upTo: Limits.leaseIDBytes + 1 + Limits.contentTypeBytes) : nil
+        guard unsafe metadata?.isEmpty != true else { throw .malformed }
+        let end = unsafe metadata?.firstIndex(of: 0)
+        let lease = unsafe metadata.map { unsafe UnsafeRawBufferPointer(rebasing: $0[..<(end ?? $0.count)]) }
+        let type = unsafe end.map { unsafe UnsafeRawBufferPointer(rebasing: metadata![($0 + 1)...]) }
+        guard unsafe lease?.count ?? 0 <= Limits.leaseIDBytes,
+            unsafe type?.count ?? 1 <= Limits.contentTypeBytes,
             unsafe type?.isEmpty != true
         else { throw .malformed }
         return unsafe Record.make(
@@ -108,13 +111,13 @@ struct CheckpointContents: Sendable {
     }
 
     /// Returns whether the change that created a record is still retained.
-    private func isKept(_ record: Record) -> Bool {
+    private func isRetained(_ record: Record) -> Bool {
         guard oldestRevision > 0, record.modRevision.rawValue >= oldestRevision else { return false }
         guard record.modRevision.rawValue == oldestRevision else { return true }
-        return unsafe oldestKey.withUnsafeBytes { unsafe Place.compare(record.key, $0) >= 0 }
+        return unsafe oldestKey.withUnsafeBytes { unsafe SearchKey.compare(record.key, $0) >= 0 }
     }
 
-    mutating func takeTimes(_ reader: inout RawReader) throws(ByteReaderError) {
+    mutating func readTimes(_ reader: inout RawReader) throws(ByteReaderError) {
         var (revision, time): (UInt64, Int64) = (0, 0)
         while unsafe !reader.isAtEnd {
             let (next, overflow) = unsafe revision.addingReportingOverflow(try reader.varint())
@@ -137,9 +140,9 @@ struct CheckpointContents: Sendable {
         if version > 1 {
             guard try unsafe reader.varint() == UInt64(rowCount) else { throw .malformed }
         }
-        let told = try unsafe reader.fixed(UInt64.self)
+        let storedHash = try unsafe reader.fixed(UInt64.self)
         if isPlanted(.checkpointUnchecked) { return }
-        guard told == file else { throw .malformed }
+        guard storedHash == file else { throw .malformed }
     }
 
     // MARK: Building the keyspace
@@ -171,10 +174,10 @@ struct CheckpointContents: Sendable {
         keyspace.coordination.lastNumber = lastNumber
         keyspace.coordination.recount()
         keyspace.requests = requests
-        guard let bounds = keyspace.coordination.only(.historyBounds, or: keyspace.historyBounds),
-            let level = keyspace.coordination.only(.agreedLevel, or: keyspace.agreedLevel),
-            let members = keyspace.coordination.only(.members, or: keyspace.memberList),
-            let stamp = keyspace.coordination.only(.history, or: keyspace.history),
+        guard let bounds = keyspace.coordination.singleton(.historyBounds, or: keyspace.historyBounds),
+            let level = keyspace.coordination.singleton(.agreedLevel, or: keyspace.agreedLevel),
+            let members = keyspace.coordination.singleton(.members, or: keyspace.memberList),
+            let stamp = keyspace.coordination.singleton(.history, or: keyspace.history),
             let access = Access(keyspace.coordination)
         else { return nil }
         keyspace.historyBounds = bounds
@@ -187,15 +190,15 @@ struct CheckpointContents: Sendable {
         unsafe changes.sort { a, b in
             if unsafe a.revision != b.revision { return unsafe a.revision < b.revision }
             return unsafe a.record._withUnsafeGuaranteedRef { left in
-                unsafe b.record._withUnsafeGuaranteedRef { unsafe Place.compare(left.key, $0.key) < 0 }
+                unsafe b.record._withUnsafeGuaranteedRef { unsafe SearchKey.compare(left.key, $0.key) < 0 }
             }
         }
-        var place = 0
+        var position = 0
         for (revision, time, count) in times {
-            guard time <= header.lastTime.milliseconds, unsafe count <= changes.count - place else {
+            guard time <= header.lastTime.milliseconds, unsafe count <= changes.count - position else {
                 return nil
             }
-            for index in place..<(place + count) {
+            for index in position..<(position + count) {
                 let change = unsafe changes[index]
                 guard unsafe change.revision == revision else { return nil }
                 unsafe keyspace.events.append(
@@ -203,9 +206,9 @@ struct CheckpointContents: Sendable {
                     record: change.record, superseded: change.superseded?.retain(),
                     isDelete: change.record._withUnsafeGuaranteedRef { $0.isTombstone })
             }
-            place += count
+            position += count
         }
-        guard unsafe place == changes.count else { return nil }
+        guard unsafe position == changes.count else { return nil }
         self = CheckpointContents()
         return keyspace
     }
@@ -225,16 +228,16 @@ struct CheckpointContents: Sendable {
         var (item, next) = (0, 0)
         while let first = unsafe next < history.count ? history[next] : nil {
             while let earlier = unsafe item < changedItems.count ? changedItems[item] : nil,
-                unsafe Place.compare(earlier.key, first.key) < 0
+                unsafe SearchKey.compare(earlier.key, first.key) < 0
             {
                 add(earlier, nil)
                 item += 1
             }
             var last: Record?
             while let record = unsafe next < history.count ? history[next] : nil,
-                unsafe Place.compare(record.key, first.key) == 0
+                unsafe SearchKey.compare(record.key, first.key) == 0
             {
-                if isKept(record) {
+                if isRetained(record) {
                     add(record, last)
                 } else if record.isTombstone || last != nil {
                     return nil
@@ -244,13 +247,13 @@ struct CheckpointContents: Sendable {
             }
             guard let last else { return nil }
             if let current = unsafe item < changedItems.count ? changedItems[item] : nil,
-                unsafe Place.compare(current.key, first.key) == 0
+                unsafe SearchKey.compare(current.key, first.key) == 0
             {
                 guard last.modRevision < current.modRevision else { return nil }
                 add(current, last)
                 item += 1
             } else {
-                guard last.isTombstone, unsafe keyspace.current.find(Place(last.key)) == nil else {
+                guard last.isTombstone, unsafe keyspace.current.find(SearchKey(last.key)) == nil else {
                     return nil
                 }
                 keyspace.deleted.insert(last)

@@ -39,12 +39,12 @@ enum CheckpointFormat {
     static let version: UInt32 = 2
     /// The oldest version that can still be read. It had no leases and no coordination rows.
     static let oldestVersion: UInt32 = 1
-    static let frameCount = 12
+    static let frameSize = 12
     /// The target block size in bytes. A block ends after the record that reaches it.
-    static let blockCount = 256 << 10
+    static let blockSize = 256 << 10
     /// The number of request records per block.
     static let requestsPerBlock = 8_192
-    static let maximumBlockCount = 32 << 20
+    static let maxBlockSize = 32 << 20
 
     enum Kind: UInt8 {
         case header = 1

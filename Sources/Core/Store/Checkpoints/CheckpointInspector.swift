@@ -9,11 +9,11 @@ public struct CheckpointInspector: Sendable {
     public private(set) var count = 0
 
     /// The bytes of the file header or block header received so far.
-    private var head: [UInt8] = []
+    private var header: [UInt8] = []
     private var hasMagic = false
     private var isInBlock = false
     /// The number of payload bytes remaining in the current block.
-    private var left = 0
+    private var remaining = 0
     private var blockOffset = 0
     private var stored: UInt32 = 0
     private var checksum: UInt32 = 0
@@ -26,46 +26,46 @@ public struct CheckpointInspector: Sendable {
     public mutating func receive(_ bytes: [UInt8]) throws(CheckpointError) {
         var rest = bytes[...]
         while !rest.isEmpty {
-            let wanted = isInBlock ? left : (hasMagic ? CheckpointFormat.frameCount : 8) - head.count
-            let part = rest.prefix(wanted)
+            let needed = isInBlock ? remaining : (hasMagic ? CheckpointFormat.frameSize : 8) - header.count
+            let part = rest.prefix(needed)
             if isInBlock {
                 checksum = CRC32C.checksum(part, continuing: checksum)
-                left -= part.count
+                remaining -= part.count
             } else {
-                head += part
+                header += part
             }
             rest = rest.dropFirst(part.count)
             count += part.count
-            if part.count == wanted && !isInBlock { try takeHead() }
-            if isInBlock && left == 0 { try endBlock() }
+            if part.count == needed && !isInBlock { try parseHeader() }
+            if isInBlock && remaining == 0 { try endBlock() }
         }
     }
 
     /// Checks that the file is complete.
     public func finish() throws(CheckpointError) {
-        guard lastKind == CheckpointFormat.Kind.footer.rawValue, head.isEmpty, !isInBlock else {
+        guard lastKind == CheckpointFormat.Kind.footer.rawValue, header.isEmpty, !isInBlock else {
             throw .truncated
         }
     }
 
-    private mutating func takeHead() throws(CheckpointError) {
-        defer { head.removeAll(keepingCapacity: true) }
+    private mutating func parseHeader() throws(CheckpointError) {
+        defer { header.removeAll(keepingCapacity: true) }
         guard hasMagic else {
-            guard head == CheckpointFormat.magic else { throw .notACheckpoint }
+            guard header == CheckpointFormat.magic else { throw .notACheckpoint }
             hasMagic = true
             return
         }
-        blockOffset = count - head.count
+        blockOffset = count - header.count
         guard lastKind != CheckpointFormat.Kind.footer.rawValue else {
             throw .corrupt(offset: blockOffset, reason: "bytes after the footer")
         }
-        left = Int(Self.number(head[0..<4]))
-        guard left <= CheckpointFormat.maximumBlockCount else {
+        remaining = Int(Self.number(header[0..<4]))
+        guard remaining <= CheckpointFormat.maxBlockSize else {
             throw .corrupt(offset: blockOffset, reason: "length")
         }
-        lastKind = head[4]
-        stored = Self.number(head[8..<12])
-        checksum = CRC32C.checksum(head[0..<8], continuing: checksum)
+        lastKind = header[4]
+        stored = Self.number(header[8..<12])
+        checksum = CRC32C.checksum(header[0..<8], continuing: checksum)
         isInBlock = true
     }
 

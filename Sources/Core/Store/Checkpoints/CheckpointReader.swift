@@ -8,7 +8,7 @@ public struct CheckpointReader: Sendable {
     /// The checkpoint's header, once it has been received.
     public private(set) var header: CheckpointHeader?
     /// The number of bytes in complete, verified blocks.
-    public private(set) var checkedCount = 0
+    public private(set) var verifiedBytes = 0
 
     private let limits: Limits
     private var buffer: [UInt8] = []
@@ -22,22 +22,22 @@ public struct CheckpointReader: Sendable {
     /// Processes the next bytes of the file.
     public mutating func receive(_ bytes: [UInt8]) throws(CheckpointError) {
         buffer.append(contentsOf: bytes)
-        var place = 0
-        if checkedCount == 0 {
+        var position = 0
+        if verifiedBytes == 0 {
             let magic = CheckpointFormat.magic
             guard buffer.starts(with: magic.prefix(buffer.count)) else { throw .notACheckpoint }
             guard buffer.count >= magic.count else { return }
-            place = magic.count
+            position = magic.count
         }
-        while buffer.count - place >= CheckpointFormat.frameCount {
-            guard let taken = try takeBlock(at: place) else { break }
-            place += taken
+        while buffer.count - position >= CheckpointFormat.frameSize {
+            guard let consumed = try readBlock(at: position) else { break }
+            position += consumed
         }
-        guard place > CheckpointFormat.magic.count || checkedCount > 0 else { return }
-        if place == buffer.count {
+        guard position > CheckpointFormat.magic.count || verifiedBytes > 0 else { return }
+        if position == buffer.count {
             buffer.removeAll(keepingCapacity: true)
         } else {
-            buffer.removeFirst(place)
+            buffer.removeFirst(position)
         }
     }
 
@@ -45,44 +45,44 @@ public struct CheckpointReader: Sendable {
     public mutating func finish() throws(CheckpointError) -> Keyspace {
         guard lastKind == .footer, buffer.isEmpty, let header else { throw .truncated }
         guard let keyspace = contents.keyspace(header, limits) else {
-            throw .corrupt(offset: checkedCount, reason: "the changes do not match the records")
+            throw .corrupt(offset: verifiedBytes, reason: "the changes do not match the records")
         }
         return keyspace
     }
 
     /// Verifies and parses the block at `position` in the buffer. Returns its length, or nil if it is
     /// incomplete.
-    private mutating func takeBlock(at place: Int) throws(CheckpointError) -> Int? {
-        let offset = checkedCount == 0 ? place : checkedCount
+    private mutating func readBlock(at position: Int) throws(CheckpointError) -> Int? {
+        let offset = verifiedBytes == 0 ? position : verifiedBytes
         if lastKind == .footer { throw .corrupt(offset: offset, reason: "bytes after the footer") }
         let whole = buffer  // Shares the storage, so that the closure may mutate `self`.
         let result: Result<Int?, CheckpointError> = unsafe whole.withUnsafeBytes { bytes in
             Result { () throws(CheckpointError) in
-                let frame = unsafe UnsafeRawBufferPointer(rebasing: bytes[place..<(place + 8)])
+                let frame = unsafe UnsafeRawBufferPointer(rebasing: bytes[position..<(position + 8)])
                 let length = unsafe Int(UInt32(littleEndian: frame.loadUnaligned(as: UInt32.self)))
-                guard length <= CheckpointFormat.maximumBlockCount else {
+                guard length <= CheckpointFormat.maxBlockSize else {
                     throw .corrupt(offset: offset, reason: "length")
                 }
-                let start = place + CheckpointFormat.frameCount
+                let start = position + CheckpointFormat.frameSize
                 guard bytes.count >= start + length else { return nil }
                 let payload = unsafe UnsafeRawBufferPointer(rebasing: bytes[start..<(start + length)])
-                let stored = unsafe bytes.loadUnaligned(fromByteOffset: place + 8, as: UInt32.self)
+                let stored = unsafe bytes.loadUnaligned(fromByteOffset: position + 8, as: UInt32.self)
                 let file = chain.file.value
-                var isWhole =
+                var isIntact =
                     unsafe chain.add(frame: frame, payload: payload) == UInt32(littleEndian: stored)
-                if isPlanted(.checkpointUnchecked) { isWhole = true }
-                guard isWhole else { throw .corrupt(offset: offset, reason: "checksum") }
+                if isPlanted(.checkpointUnchecked) { isIntact = true }
+                guard isIntact else { throw .corrupt(offset: offset, reason: "checksum") }
                 guard unsafe frame[5] == 0, unsafe frame[6] == 0, unsafe frame[7] == 0,
                     let kind = unsafe CheckpointFormat.Kind(rawValue: frame[4]), follows(kind)
                 else { throw .corrupt(offset: offset, reason: "block kind") }
-                try unsafe take(kind, payload, file: file, offset: offset)
+                try unsafe parse(kind, payload, file: file, offset: offset)
                 lastKind = kind
-                return CheckpointFormat.frameCount + length
+                return CheckpointFormat.frameSize + length
             }
         }
-        let taken = try result.get()
-        if let taken { checkedCount = offset + taken }
-        return taken
+        let consumed = try result.get()
+        if let consumed { verifiedBytes = offset + consumed }
+        return consumed
     }
 
     private func follows(_ kind: CheckpointFormat.Kind) -> Bool {
@@ -96,18 +96,18 @@ public struct CheckpointReader: Sendable {
         }
     }
 
-    private mutating func take(
+    private mutating func parse(
         _ kind: CheckpointFormat.Kind, _ payload: UnsafeRawBufferPointer, file: UInt64, offset: Int
     ) throws(CheckpointError) {
         var reader = unsafe RawReader(payload)
         do {
             switch kind {
-            case .header: try unsafe takeHeader(&reader)
-            case .items: try unsafe contents.takeItems(&reader)
-            case .history: try unsafe contents.takeHistory(&reader)
-            case .times: try unsafe contents.takeTimes(&reader)
-            case .rows: try unsafe contents.takeRows(&reader)
-            case .requests: try unsafe contents.takeRequests(&reader)
+            case .header: try unsafe readHeader(&reader)
+            case .items: try unsafe contents.readItems(&reader)
+            case .history: try unsafe contents.readHistory(&reader)
+            case .times: try unsafe contents.readTimes(&reader)
+            case .rows: try unsafe contents.readRows(&reader)
+            case .requests: try unsafe contents.readRequests(&reader)
             case .footer: try unsafe contents.checkFooter(&reader, file: file)
             }
             try unsafe reader.expectEnd()
@@ -118,7 +118,7 @@ public struct CheckpointReader: Sendable {
         }
     }
 
-    private mutating func takeHeader(_ reader: inout RawReader) throws {
+    private mutating func readHeader(_ reader: inout RawReader) throws {
         let version: UInt32 = try unsafe reader.fixed()
         guard version >= CheckpointFormat.oldestVersion, version <= CheckpointFormat.version else {
             throw CheckpointError.unknownVersion(version)
@@ -127,14 +127,14 @@ public struct CheckpointReader: Sendable {
         let header = unsafe CheckpointHeader(
             cluster: ClusterID(try reader.fixed()), group: GroupID(try reader.varint()),
             index: LogIndex(try reader.varint()), term: Term(try reader.varint()),
-            configuration: [UInt8](try reader.sized(upTo: CheckpointFormat.maximumBlockCount)),
+            configuration: [UInt8](try reader.sized(upTo: CheckpointFormat.maxBlockSize)),
             revision: Revision(try reader.varint()), compactRevision: Revision(try reader.varint()),
             lastTime: WallTime(milliseconds: try reader.fixed()))
         // A real revision never reaches 2^63.
-        let isSound =
+        let isValid =
             header.revision > .zero && header.revision.rawValue < 1 << 63
             && header.compactRevision <= header.revision
-        guard isSound, header.lastTime.milliseconds >= 0 else { throw ByteReaderError.malformed }
+        guard isValid, header.lastTime.milliseconds >= 0 else { throw ByteReaderError.malformed }
         contents.revision = header.revision.rawValue
         contents.oldestRevision = try unsafe reader.varint()
         contents.oldestKey = unsafe [UInt8](try reader.sized(upTo: Limits.keyBytes))

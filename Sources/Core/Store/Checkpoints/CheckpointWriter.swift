@@ -13,7 +13,7 @@ public struct CheckpointWriter: Sendable {
     private var chain = CheckpointChain()
     /// The key of the last item written.
     private var lastKey: [UInt8] = []
-    private var history = HistoryWalk()
+    private var history = HistoryIterator()
     /// The number of request records written.
     private var requestCount = 0
 
@@ -21,7 +21,7 @@ public struct CheckpointWriter: Sendable {
     public init(
         _ keyspace: Keyspace, cluster: ClusterID, group: GroupID = .first, configuration: [UInt8] = []
     ) {
-        self.keyspace = keyspace.completed ?? keyspace
+        self.keyspace = keyspace.withCompleteHistory ?? keyspace
         header = CheckpointHeader(
             cluster: cluster, group: group, index: keyspace.appliedIndex, term: keyspace.appliedTerm,
             configuration: configuration, revision: keyspace.revision,
@@ -75,15 +75,15 @@ public struct CheckpointWriter: Sendable {
 
     /// Writes the time and the number of changes of each revision that has any.
     private static func write(_ events: EventLog, into writer: inout ByteWriter) {
-        var place = 0
+        var index = 0
         var (revision, time): (UInt64, Int64) = (0, 0)
-        while place < events.count {
-            let (next, later) = (events[place].revision, events[place].time.milliseconds)
-            let end = events.firstPlace(after: next)
+        while index < events.count {
+            let (next, later) = (events[index].revision, events[index].time.milliseconds)
+            let end = events.firstIndex(after: next)
             writer.varint(next.rawValue - revision)
             writer.varint(UInt64(later - time))
-            writer.varint(UInt64(end - place))
-            (revision, time, place) = (next.rawValue, later, end)
+            writer.varint(UInt64(end - index))
+            (revision, time, index) = (next.rawValue, later, end)
         }
     }
 
@@ -95,12 +95,12 @@ public struct CheckpointWriter: Sendable {
         var changed: [Record] = []
         let chunk = block(.items) { writer in
             unsafe key.withUnsafeBytes { start in
-                let lines = keyspace.usualLines
-                unsafe keyspace.current.scan(from: Place(start), to: nil, lines: lines) { record in
+                let lines = keyspace.averageCacheLines
+                unsafe keyspace.current.scan(from: SearchKey(start), to: nil, lines: lines) { record in
                     CheckpointWriter.write(record, into: &writer)
                     if record.modRevision >= firstWithHistory { changed.append(record) }
                     lastRecord = record
-                    return writer.count < CheckpointFormat.blockCount
+                    return writer.count < CheckpointFormat.blockSize
                 }
             }
         }
@@ -116,11 +116,11 @@ public struct CheckpointWriter: Sendable {
         let (rows, key) = (keyspace.coordination.rows, lastKey + (lastKey.isEmpty ? [] : [0]))
         let chunk = block(.rows) { writer in
             unsafe key.withUnsafeBytes { start in
-                unsafe rows.scan(from: Place(start), to: nil) { record in
+                unsafe rows.scan(from: SearchKey(start), to: nil) { record in
                     unsafe writer.sized(record.key)
                     unsafe writer.sized(record.value)
                     lastRecord = record
-                    return writer.count < CheckpointFormat.blockCount
+                    return writer.count < CheckpointFormat.blockSize
                 }
             }
         }
@@ -145,7 +145,7 @@ public struct CheckpointWriter: Sendable {
         let chunk = block(.history) { writer in
             history.next(keyspace) { record in
                 CheckpointWriter.write(record, into: &writer)
-                return writer.count < CheckpointFormat.blockCount
+                return writer.count < CheckpointFormat.blockSize
             }
         }
         self.history = history
@@ -175,9 +175,9 @@ public struct CheckpointWriter: Sendable {
     private mutating func block(
         _ kind: CheckpointFormat.Kind, prefix: [UInt8] = [], _ body: (inout ByteWriter) -> Void
     ) -> [UInt8]? {
-        var writer = ByteWriter(capacity: CheckpointFormat.blockCount + 4096)
+        var writer = ByteWriter(capacity: CheckpointFormat.blockSize + 4096)
         writer.raw(prefix)
-        let start = writer.count + CheckpointFormat.frameCount
+        let start = writer.count + CheckpointFormat.frameSize
         writer.fixed(UInt32(0))
         writer.fixed(UInt32(kind.rawValue))
         writer.fixed(UInt32(0))

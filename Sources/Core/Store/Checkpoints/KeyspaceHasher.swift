@@ -17,7 +17,7 @@ public struct KeyspaceHasher: Sendable {
     /// Does about one block's worth of work. Returns the digest when the whole state has been read.
     public mutating func step() -> UInt64? {
         if keyspace?.isHistoryComplete == false {
-            keyspace?.putIntoHistory(4_096)
+            keyspace?.drainBacklog(4_096)
             return nil
         }
         if let keyspace = keyspace.take() {
@@ -28,7 +28,7 @@ public struct KeyspaceHasher: Sendable {
             writer = CheckpointWriter(keyspace, cluster: ClusterID(0))
         }
         var bytes = 0
-        while bytes < CheckpointFormat.blockCount {
+        while bytes < CheckpointFormat.blockSize {
             guard let chunk = writer?.next() else { return hash.value }
             unsafe chunk.withUnsafeBytes { unsafe hash.add($0) }
             bytes += chunk.count
@@ -47,6 +47,6 @@ public struct KeyspaceHasher: Sendable {
 extension Keyspace {
     /// Adds a row that no command wrote and none reads, so that tests can make a replica diverge.
     package mutating func injectDivergence(_ value: UInt8) {
-        coordination.set(RowKey(.seatToken, UInt64.max), bytes: [value])
+        coordination.set(RowKey(.lockToken, UInt64.max), bytes: [value])
     }
 }

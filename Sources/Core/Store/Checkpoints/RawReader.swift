@@ -4,24 +4,25 @@ import Primitives
 /// of decoding commands and checkpoints.
 @unsafe struct RawReader {
     private let bytes: UnsafeRawBufferPointer
-    private var place = 0
+    private var offset = 0
 
     init(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes = unsafe bytes }
 
     /// The number of bytes remaining.
-    var count: Int { unsafe bytes.count &- place }
+    var count: Int { unsafe bytes.count &- offset }
     var isAtEnd: Bool { unsafe count == 0 }
 
     @inline(__always) mutating func raw(_ count: Int) throws(ByteReaderError) -> UnsafeRawBufferPointer {
         guard count >= 0, unsafe count <= self.count else { throw .truncated }
-        defer { unsafe place &+= count }
-        return unsafe UnsafeRawBufferPointer(start: bytes.baseAddress.map { unsafe $0 + place }, count: count)
+        defer { unsafe offset &+= count }
+        return unsafe UnsafeRawBufferPointer(
+            start: bytes.baseAddress.map { unsafe $0 + offset }, count: count)
     }
 
     @inline(__always) mutating func byte() throws(ByteReaderError) -> UInt8 {
-        guard unsafe place < bytes.count else { throw .truncated }
-        defer { unsafe place &+= 1 }
-        return unsafe bytes[place]
+        guard unsafe offset < bytes.count else { throw .truncated }
+        defer { unsafe offset &+= 1 }
+        return unsafe bytes[offset]
     }
 
     @inline(__always) mutating func fixed<Number: FixedWidthInteger & BitwiseCopyable>(
@@ -29,23 +30,23 @@ import Primitives
     ) throws(ByteReaderError) -> Number {
         let size = MemoryLayout<Number>.size
         guard unsafe size <= count else { throw .truncated }
-        defer { unsafe place &+= size }
-        return unsafe Number(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: Number.self))
+        defer { unsafe offset &+= size }
+        return unsafe Number(littleEndian: bytes.loadUnaligned(fromByteOffset: offset, as: Number.self))
     }
 
     /// Reads a varint. Rejects overlong encodings and values beyond 64 bits.
     @inline(__always) mutating func varint() throws(ByteReaderError) -> UInt64 {
-        guard unsafe place < bytes.count, unsafe bytes[place] < 128 else { return try unsafe longVarint() }
-        defer { unsafe place &+= 1 }
-        return unsafe UInt64(bytes[place])
+        guard unsafe offset < bytes.count, unsafe bytes[offset] < 128 else { return try unsafe longVarint() }
+        defer { unsafe offset &+= 1 }
+        return unsafe UInt64(bytes[offset])
     }
 
     private mutating func longVarint() throws(ByteReaderError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
-        while unsafe place < bytes.count {
-            let byte = unsafe bytes[place]
-            unsafe place += 1
+        while unsafe offset < bytes.count {
+            let byte = unsafe bytes[offset]
+            unsafe offset += 1
             if shift == 63 && byte > 1 { throw .malformed }
             value |= UInt64(byte & 127) << shift
             if byte < 128 {

@@ -6,8 +6,8 @@ extension Command {
     public static func setTime(_ time: WallTime, in payload: inout [UInt8]) {
         guard payload.count >= 25 else { return }
         var rest = UInt64(bitPattern: time.milliseconds)
-        for place in 17..<25 {
-            payload[place] = UInt8(truncatingIfNeeded: rest)
+        for index in 17..<25 {
+            payload[index] = UInt8(truncatingIfNeeded: rest)
             rest >>= 8
         }
     }

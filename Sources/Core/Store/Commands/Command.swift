@@ -26,34 +26,34 @@ public struct Command: Sendable, Equatable {
     /// The operation to apply.
     public var operation: Operation
     /// The key that identifies retries of the request.
-    public var once: OnceKey?
+    public var idempotencyKey: IdempotencyKey?
 
     /// Creates a command.
     public init(
         requestID: RequestID, time: WallTime, operation: Operation, principal: String = "",
-        once: OnceKey? = nil
+        idempotencyKey: IdempotencyKey? = nil
     ) {
         self.requestID = requestID
         self.time = time
         self.operation = operation
         self.principal = principal
-        self.once = once
+        self.idempotencyKey = idempotencyKey
     }
 
     static let formatVersion: UInt8 = 1
 
     /// Returns the command's binary encoding.
     public func encode() -> [UInt8] {
-        var writer = ByteWriter(capacity: 64 + principal.utf8.count + operation.payloadCount)
+        var writer = ByteWriter(capacity: 64 + principal.utf8.count + operation.payloadSize)
         writer.byte(Command.formatVersion)
         writer.fixed(requestID.high)
         writer.fixed(requestID.low)
         writer.fixed(time.milliseconds)
         writer.string(principal)
-        if let once {
-            writer.byte(OperationCode.once.rawValue)
-            writer.string(once.key)
-            writer.fixed(once.fingerprint)
+        if let idempotencyKey {
+            writer.byte(OperationCode.idempotencyKey.rawValue)
+            writer.string(idempotencyKey.key)
+            writer.fixed(idempotencyKey.fingerprint)
         }
         operation.encode(into: &writer)
         return writer.take()
@@ -66,14 +66,14 @@ public struct Command: Sendable, Equatable {
                 let view = try unsafe CommandView(bytes)
                 let (fences, id, time) = unsafe (view.fences, view.requestID, view.time)
                 let principal = unsafe String(decoding: view.principal, as: UTF8.self)
-                let once = unsafe view.once
+                let idempotencyKey = unsafe view.idempotencyKey
                 let type = unsafe view.type.map { unsafe String(decoding: $0, as: UTF8.self) }
                 let plain = unsafe view.operation.copied()
                 let operation = type.map { .typed($0, plain) } ?? plain
                 return Command(
                     requestID: id, time: time,
                     operation: fences.isEmpty ? operation : .fenced(fences, operation),
-                    principal: principal, once: once)
+                    principal: principal, idempotencyKey: idempotencyKey)
             }
         }
         self = try result.get()
@@ -91,23 +91,23 @@ public struct Command: Sendable, Equatable {
     }
 }
 
-extension LeaseChoice: Coded {
+extension LeaseChoice: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .existing(let id): writer.form(1, id)
-        case .kept: writer.byte(2)
-        case .own(let milliseconds): writer.form(3, milliseconds)
+        case .existing(let id): writer.tagged(1, id)
+        case .current: writer.byte(2)
+        case .dedicated(let milliseconds): writer.tagged(3, milliseconds)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: self = .existing(try reader.string())
-        case 2: self = .kept
+        case 2: self = .current
         case 3:
             let milliseconds = try reader.signed()
             guard milliseconds > 0 else { throw .malformed }
-            self = .own(milliseconds: milliseconds)
+            self = .dedicated(milliseconds: milliseconds)
         default: throw .malformed
         }
     }
@@ -135,7 +135,7 @@ enum OperationCode: UInt8 {
     case leasedPut = 8
     case coordinate = 9
     /// An idempotency key and the request's fingerprint, followed by another operation.
-    case once = 10
+    case idempotencyKey = 10
     /// Fences, followed by the operation that they guard.
     case fenced = 11
     /// A content type, followed by the put that it applies to.
@@ -146,7 +146,7 @@ enum OperationCode: UInt8 {
 
 extension Operation {
     /// The approximate size of the keys and values in bytes.
-    public var payloadCount: Int {
+    public var payloadSize: Int {
         switch self {
         case .put(let key, let value, _, _), .leasedPut(let key, let value, _, _, _):
             key.count + value.count
@@ -154,11 +154,11 @@ extension Operation {
         case .delete(let key, _, _, _), .increment(let key, _): key.count
         case .deleteRange(let range): range.start.count + (range.end?.count ?? 0)
         case .compact: 0
-        case .transaction(let transaction): transaction.payloadCount
+        case .transaction(let transaction): transaction.payloadSize
         case .coordinate: 64
         case .fenced(let fences, let operation):
-            fences.reduce(operation.payloadCount) { $0 + $1.seat.name.utf8.count + 16 }
-        case .typed(let type, let operation): type.utf8.count + operation.payloadCount
+            fences.reduce(operation.payloadSize) { $0 + $1.lock.name.utf8.count + 16 }
+        case .typed(let type, let operation): type.utf8.count + operation.payloadSize
         }
     }
 
@@ -220,7 +220,7 @@ extension Operation {
 
     /// Writes a byte with the kind of precondition in its lowest two bits and flags in the others, followed
     /// by the expected revision if there is one.
-    private func encode(_ condition: Guard?, flags: UInt8, into writer: inout ByteWriter) {
+    private func encode(_ condition: Precondition?, flags: UInt8, into writer: inout ByteWriter) {
         switch condition {
         case nil: writer.byte(flags)
         case .revision(let revision):

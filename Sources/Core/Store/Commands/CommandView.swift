@@ -9,7 +9,7 @@ import Primitives
     let time: WallTime
     let principal: UnsafeRawBufferPointer
     let operation: OperationView
-    let once: OnceKey?
+    let idempotencyKey: IdempotencyKey?
     /// The content type of the value to put, if any.
     let type: UnsafeRawBufferPointer?
     /// The fencing tokens that must be current for the operation to be applied.
@@ -33,13 +33,13 @@ import Primitives
         let requestID = unsafe RequestID(high: try reader.fixed(), low: try reader.fixed())
         let time = unsafe WallTime(milliseconds: try reader.fixed())
         let principal = try unsafe reader.sized(upTo: 65_535)
-        guard unsafe CommandView.isText(principal) else { throw CommandError.malformed }
+        guard unsafe CommandView.isValidUTF8(principal) else { throw CommandError.malformed }
         var number = try unsafe reader.byte()
-        var once: OnceKey?
-        if number == OperationCode.once.rawValue {
-            let key = try unsafe reader.sized(upTo: OnceKey.mostBytes + 20)
-            guard unsafe OnceKey.isValidInCommand(key) else { throw CommandError.malformed }
-            once = unsafe OnceKey(
+        var idempotencyKey: IdempotencyKey?
+        if number == OperationCode.idempotencyKey.rawValue {
+            let key = try unsafe reader.sized(upTo: IdempotencyKey.maxBytes + 20)
+            guard unsafe IdempotencyKey.isValidInCommand(key) else { throw CommandError.malformed }
+            idempotencyKey = unsafe IdempotencyKey(
                 key: String(decoding: key, as: UTF8.self), fingerprint: try reader.fixed())
             number = try unsafe reader.byte()
         }
@@ -64,7 +64,7 @@ import Primitives
         unsafe self.time = time
         unsafe self.principal = unsafe principal
         unsafe self.operation = unsafe operation
-        unsafe self.once = once
+        unsafe self.idempotencyKey = idempotencyKey
         unsafe self.type = unsafe type
         unsafe self.fences = fences
     }
@@ -73,14 +73,14 @@ import Primitives
     fileprivate static func readType(
         _ reader: inout RawReader
     ) throws(ByteReaderError) -> UnsafeRawBufferPointer? {
-        let type = try unsafe reader.sized(upTo: Limits.typeBytes)
+        let type = try unsafe reader.sized(upTo: Limits.contentTypeBytes)
         // A header field value (RFC 9110, section 5.5), restricted to ASCII.
         guard unsafe type.allSatisfy({ 32...126 ~= $0 }) else { throw .malformed }
         return unsafe type.isEmpty ? nil : type
     }
 
     /// Returns whether the bytes are valid UTF-8. Names are usually ASCII, which is much cheaper to check.
-    private static func isText(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    private static func isValidUTF8(_ bytes: UnsafeRawBufferPointer) -> Bool {
         if unsafe bytes.allSatisfy({ $0 < 128 }) { return true }
         return unsafe String(validating: bytes, as: UTF8.self) != nil
     }
@@ -95,14 +95,14 @@ import Primitives
 
 /// An operation whose keys and values point into the payload.
 @unsafe enum OperationView: ~Copyable {
-    case put(PutView, guard: Guard?, returnPrevious: Bool)
-    case delete(UnsafeRawBufferPointer, guard: Guard?, returnPrevious: Bool, mustExist: Bool)
+    case put(PutView, guard: Precondition?, returnPrevious: Bool)
+    case delete(UnsafeRawBufferPointer, guard: Precondition?, returnPrevious: Bool, mustExist: Bool)
     case deleteRange(start: UnsafeRawBufferPointer, end: UnsafeRawBufferPointer?)
     case increment(UnsafeRawBufferPointer, by: Int64)
     case batch([PutView], createOnly: Bool)
     case compact(Revision)
     case transaction(Transaction)
-    case leasedPut(PutView, guard: Guard?, returnPrevious: Bool, lease: LeaseChoice)
+    case leasedPut(PutView, guard: Precondition?, returnPrevious: Bool, lease: LeaseChoice)
     case coordinate(CoordinationCommand)
 
     /// Reads the fields after the operation code. `type` is the content type of a put's value.
@@ -111,12 +111,12 @@ import Primitives
     ) throws(ByteReaderError) {
         switch code {
         case .put:
-            let (condition, flags) = try unsafe OperationView.readGuard(&reader, flags: 4)
+            let (condition, flags) = try unsafe OperationView.readPrecondition(&reader, flags: 4)
             unsafe self = unsafe .put(
                 try OperationView.readPut(&reader, type: type), guard: condition,
                 returnPrevious: flags & 4 != 0)
         case .delete:
-            let (condition, flags) = try unsafe OperationView.readGuard(&reader, flags: 12)
+            let (condition, flags) = try unsafe OperationView.readPrecondition(&reader, flags: 12)
             unsafe self = unsafe .delete(
                 try OperationView.readKey(&reader), guard: condition, returnPrevious: flags & 4 != 0,
                 mustExist: flags & 8 != 0)
@@ -146,9 +146,9 @@ import Primitives
             unsafe self = unsafe .compact(Revision(try reader.varint()))
         case .transaction:
             unsafe self = .transaction(try unsafe Transaction(&reader))
-        case .once, .fenced, .typed: throw .malformed
+        case .idempotencyKey, .fenced, .typed: throw .malformed
         case .leasedPut:
-            let (condition, flags) = try unsafe OperationView.readGuard(&reader, flags: 4)
+            let (condition, flags) = try unsafe OperationView.readPrecondition(&reader, flags: 4)
             let put = try unsafe OperationView.readPut(&reader, type: type)
             guard unsafe put.key.count <= Limits.leasedKeyBytes else { throw .malformed }
             unsafe self = unsafe .leasedPut(
@@ -187,9 +187,9 @@ import Primitives
         return unsafe PutView(key: key, value: try reader.sized(upTo: Limits.valueBytes), type: type)
     }
 
-    private static func readGuard(
+    private static func readPrecondition(
         _ reader: inout RawReader, flags allowed: UInt8
-    ) throws(ByteReaderError) -> (Guard?, UInt8) {
+    ) throws(ByteReaderError) -> (Precondition?, UInt8) {
         let byte = try unsafe reader.byte()
         guard byte & ~(allowed | 3) == 0 else { throw .malformed }
         switch byte & 3 {

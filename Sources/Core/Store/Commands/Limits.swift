@@ -16,7 +16,7 @@ public struct Limits: Sendable, Equatable {
     public var maximumStepsPerCommand: Int = 1024
     /// A range deletion with more keys than this adds them to the history later, in batches of this size. The
     /// replicated state does not depend on this value.
-    public var deletionsAtOnce: Int = 4_096
+    public var deletionBatchSize: Int = 4_096
 
     /// Creates the default limits.
     public init() {}
@@ -34,7 +34,7 @@ public struct Limits: Sendable, Equatable {
     /// The maximum length of a lease id in bytes, fixed by the record layout.
     public static let leaseIDBytes = 100
     /// The maximum length of a content type in bytes.
-    public static let typeBytes = 127
+    public static let contentTypeBytes = 127
     /// The maximum length in bytes of a key attached to a lease. It is lower because the key's index row also
     /// contains the lease id.
     public static let leasedKeyBytes = keyBytes - leaseIDBytes - 2
@@ -42,27 +42,27 @@ public struct Limits: Sendable, Equatable {
     /// one.
     public static let nameBytes = 255
     /// Describes the worker name in the error for a request that omits it.
-    package static let aboutWorkers = "the name of the worker, 1 to \(nameBytes) bytes"
+    package static let workerNameHint = "the name of the worker, 1 to \(nameBytes) bytes"
     /// The maximum length in bytes of the value that an election's leader publishes.
-    public static let seatValueBytes = 4_096
+    public static let lockValueBytes = 4_096
     /// The maximum number of permits of a semaphore.
-    public static let seatPermits: UInt64 = 1_000_000
+    public static let semaphorePermits: UInt64 = 1_000_000
     /// The maximum number of concurrent holders of one lock. Further clients wait.
-    public static let seatHolders: UInt64 = 10_000
+    public static let lockHolders: UInt64 = 10_000
     /// The maximum number of waiters for one lock. Further requests are rejected.
-    public static let seatWaiters: UInt64 = 10_000
+    public static let lockWaiters: UInt64 = 10_000
     /// The maximum number of coordination rows. Commands that would add more are rejected.
     public static let coordinationRows = 4_000_000
     /// The maximum total size of coordination rows in bytes. Commands that would add more are rejected.
     public static let coordinationBytes = 1 << 30
 
     /// Returns whether a name is valid: 1 to ``nameBytes`` bytes, without control characters.
-    public static func isName(_ name: String) -> Bool {
+    public static func isValidName(_ name: String) -> Bool {
         !name.isEmpty && name.utf8.count <= nameBytes && name.utf8.allSatisfy { $0 > 31 && $0 != 127 }
     }
 
     /// Returns whether a lease id is valid: 1 to ``leaseIDBytes`` bytes, without control characters.
-    public static func isLeaseID(_ id: String) -> Bool {
+    public static func isValidLeaseID(_ id: String) -> Bool {
         !id.isEmpty && id.utf8.count <= leaseIDBytes && id.utf8.allSatisfy { $0 > 31 && $0 != 127 }
     }
 }

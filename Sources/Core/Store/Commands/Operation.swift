@@ -1,7 +1,7 @@
 public import Primitives
 
 /// A condition on a key that must hold for a command to take effect (RFC 9110, section 13).
-public enum Guard: Sendable, Equatable {
+public enum Precondition: Sendable, Equatable {
     /// The key exists and was last written at this revision (`If-Match: "42"`).
     case revision(Revision)
     /// The key does not exist (`If-None-Match: *`).
@@ -28,9 +28,9 @@ public struct BatchPut: Sendable, Equatable {
 /// The operation of a command. It is atomic, and all its changes share one revision.
 public enum Operation: Sendable, Equatable {
     /// Writes a value.
-    case put(key: [UInt8], value: [UInt8], guard: Guard?, returnPrevious: Bool)
+    case put(key: [UInt8], value: [UInt8], guard: Precondition?, returnPrevious: Bool)
     /// Deletes a key. A missing key is an error only if `mustExist` is set.
-    case delete(key: [UInt8], guard: Guard?, returnPrevious: Bool, mustExist: Bool)
+    case delete(key: [UInt8], guard: Precondition?, returnPrevious: Bool, mustExist: Bool)
     /// Deletes every key of a range at one revision.
     case deleteRange(KeyRange)
     /// Adds to a value that holds an `Int64` in decimal. A missing key counts as 0.
@@ -43,7 +43,8 @@ public enum Operation: Sendable, Equatable {
     /// Reads and writes that depend on conditions.
     case transaction(Transaction)
     /// Writes a value and attaches its key to a lease.
-    case leasedPut(key: [UInt8], value: [UInt8], guard: Guard?, returnPrevious: Bool, lease: LeaseChoice)
+    case leasedPut(
+        key: [UInt8], value: [UInt8], guard: Precondition?, returnPrevious: Bool, lease: LeaseChoice)
     /// A command on leases, locks, queues or other state outside the key-value store.
     case coordinate(CoordinationCommand)
     /// Wraps a put, with or without a lease, to set the value's content type.
@@ -55,10 +56,10 @@ public enum Operation: Sendable, Equatable {
 
 extension Operation {
     /// The operation without content types, for members that do not support them.
-    public var withoutTypes: Operation {
+    public var withoutContentTypes: Operation {
         switch self {
         case .typed(_, let operation): operation
-        case .fenced(let fences, let operation): .fenced(fences, operation.withoutTypes)
+        case .fenced(let fences, let operation): .fenced(fences, operation.withoutContentTypes)
         case .batch(let puts, let createOnly) where puts.contains { $0.type != nil }:
             .batch(puts.map { BatchPut(key: $0.key, value: $0.value) }, createOnly: createOnly)
         default: self
@@ -71,9 +72,9 @@ public enum LeaseChoice: Sendable, Equatable {
     /// The lease with this id.
     case existing(String)
     /// The key's current lease, if any.
-    case kept
+    case current
     /// A new private lease with this time to live. It is revoked when the key is deleted or overwritten.
-    case own(milliseconds: Int64)
+    case dedicated(milliseconds: Int64)
 }
 
 /// The result of a put.
@@ -131,11 +132,11 @@ public enum Outcome: Sendable, Equatable {
     /// The result of a coordination command. Indirect, because its payload is larger than the others.
     indirect case coordinated(CoordinationOutcome)
     /// The command was rejected and changed nothing. Indirect for the same reason.
-    indirect case refused(Refusal)
+    indirect case rejected(Rejection)
 }
 
 /// The reason that a command was rejected.
-public enum Refusal: Error, Sendable, Equatable {
+public enum Rejection: Error, Sendable, Equatable {
     /// The precondition failed. `current` is the key's revision, or nil if the key does not exist.
     case preconditionFailed(current: Revision?)
     /// The key to delete does not exist.
@@ -149,9 +150,9 @@ public enum Refusal: Error, Sendable, Equatable {
     /// The revision to compact to is in the future.
     case futureRevision(current: Revision)
     /// A transaction was rejected.
-    case transaction(TransactionRefusal)
+    case transaction(TransactionRejection)
     /// A coordination command was rejected.
-    case coordination(CoordinationRefusal)
+    case coordination(CoordinationRejection)
     /// A fencing token is stale. `current` is the token of the oldest holder, or nil if there is none.
     case fenceStale(Fence, current: UInt64?)
     /// The request was cancelled before it was applied.

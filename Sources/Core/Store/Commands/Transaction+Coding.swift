@@ -12,9 +12,9 @@ import Primitives
 
 /// The steps, conditions and nesting depth still allowed while a transaction is decoded.
 private struct Budget {
-    var steps = Transaction.stepCount
-    var conditions = Transaction.stepCount
-    var depth = Transaction.depth
+    var steps = Transaction.maxSteps
+    var conditions = Transaction.maxSteps
+    var depth = Transaction.maxDepth
 }
 
 extension Transaction {
@@ -33,7 +33,7 @@ extension Transaction {
         for step in steps {
             switch step {
             case .transaction(let nested): if !nested.fits(&budget) { return false }
-            case .list(_, let limit): if limit < 1 || limit > Transaction.listCount { return false }
+            case .list(_, let limit): if limit < 1 || limit > Transaction.maxListCount { return false }
             case .leasedPut(let key, _, _, _): if key.count > Limits.leasedKeyBytes { return false }
             case .put, .delete, .deleteRange, .increment, .get, .enqueue, .acknowledge: break
             }
@@ -45,12 +45,12 @@ extension Transaction {
     // MARK: - Writing
 
     /// The approximate size of the keys and values in bytes.
-    var payloadCount: Int {
+    var payloadSize: Int {
         (then + (otherwise ?? [])).reduce(32 * conditions.count) { sum, step in
             switch step {
             case .put(let key, let value, _): sum + key.count + value.count + 16
             case .leasedPut(let key, let value, _, _): sum + key.count + value.count + 128
-            case .transaction(let nested): sum + nested.payloadCount
+            case .transaction(let nested): sum + nested.payloadSize
             case .enqueue(_, let message): sum + message.body.count + 64
             case .delete, .deleteRange, .increment, .get, .list, .acknowledge: sum + 64
             }
@@ -122,7 +122,7 @@ extension Transaction {
         case 5: return .get(key: try unsafe reader.key())
         case 6:
             let range = try unsafe reader.range()
-            let limit = try unsafe reader.count(upTo: listCount)
+            let limit = try unsafe reader.count(upTo: maxListCount)
             guard limit > 0 else { throw .malformed }
             return .list(range, limit: limit)
         case 7: return .transaction(try unsafe read(&reader, &budget))
@@ -222,16 +222,16 @@ extension Transaction.Condition {
             writer.byte(comparison.rawValue)
             writer.range(range)
             writer.varint(number)
-        case .lease(let key, let id, let isWanted):
-            encode(6, key, isWanted ? .equal : .notEqual, into: &writer)
+        case .lease(let key, let id, let expected):
+            encode(6, key, expected ? .equal : .notEqual, into: &writer)
             writer.string(id)
-        case .leaseExists(let id, let isWanted):
+        case .leaseExists(let id, let expected):
             writer.byte(7)
-            writer.bool(!isWanted)
+            writer.bool(!expected)
             writer.string(id)
-        case .held(let fence, let isWanted):
+        case .held(let fence, let expected):
             writer.byte(8)
-            writer.bool(!isWanted)
+            writer.bool(!expected)
             fence.encode(into: &writer)
         }
     }
@@ -256,7 +256,7 @@ extension Transaction.Condition {
         }
         if kind >= 6 {
             guard comparison == .equal || comparison == .notEqual else { throw .malformed }
-            self = try unsafe Self.coordination(kind, isWanted: comparison == .equal, &reader)
+            self = try unsafe Self.coordination(kind, expected: comparison == .equal, &reader)
             return
         }
         let key = try unsafe reader.key()
@@ -270,16 +270,16 @@ extension Transaction.Condition {
     }
 
     private static func coordination(
-        _ kind: UInt8, isWanted: Bool, _ reader: inout RawReader
+        _ kind: UInt8, expected: Bool, _ reader: inout RawReader
     ) throws(ByteReaderError) -> Self {
         switch kind {
         case 6:
             let key = try unsafe reader.key()
-            return .lease(key: key, try unsafe reader.leaseID(orNone: true), isWanted: isWanted)
-        case 7: return .leaseExists(try unsafe reader.leaseID(orNone: false), isWanted: isWanted)
+            return .lease(key: key, try unsafe reader.leaseID(allowEmpty: true), expected: expected)
+        case 7: return .leaseExists(try unsafe reader.leaseID(allowEmpty: false), expected: expected)
         case 8:
-            let seat = try unsafe reader.seatName()
-            return .held(Fence(seat, token: try unsafe reader.varint()), isWanted: isWanted)
+            let lock = try unsafe reader.lockID()
+            return .held(Fence(lock, token: try unsafe reader.varint()), expected: expected)
         default: throw .malformed
         }
     }
@@ -293,10 +293,10 @@ extension RawReader {
     }
 
     /// Reads a lease id, which may be empty if `allowEmpty` is set.
-    fileprivate mutating func leaseID(orNone: Bool) throws(ByteReaderError) -> String {
+    fileprivate mutating func leaseID(allowEmpty: Bool) throws(ByteReaderError) -> String {
         let bytes = try unsafe sized(upTo: Limits.leaseIDBytes)
         guard let id = unsafe String(validating: bytes, as: UTF8.self),
-            Limits.isLeaseID(id) || orNone && id.isEmpty
+            Limits.isValidLeaseID(id) || allowEmpty && id.isEmpty
         else { throw .malformed }
         return id
     }

@@ -25,21 +25,21 @@ public struct Transaction: Sendable, Equatable {
         case notEqual, less, atMost, greater, atLeast
 
         /// Evaluates the comparison on numbers.
-        public func holds(_ found: UInt64, _ given: UInt64) -> Bool {
+        public func holds(_ actual: UInt64, _ operand: UInt64) -> Bool {
             switch self {
-            case .equal: found == given
-            case .notEqual: found != given
-            case .less: found < given
-            case .atMost: found <= given
-            case .greater: found > given
-            case .atLeast: found >= given
+            case .equal: actual == operand
+            case .notEqual: actual != operand
+            case .less: actual < operand
+            case .atMost: actual <= operand
+            case .greater: actual > operand
+            case .atLeast: actual >= operand
             }
         }
 
         /// Evaluates the comparison on bytes, in lexicographic order.
-        public func holds(_ found: [UInt8], _ given: [UInt8]) -> Bool {
-            if found == given { return holds(0, 0) }
-            return found.lexicographicallyPrecedes(given) ? holds(0, 1) : holds(1, 0)
+        public func holds(_ actual: [UInt8], _ operand: [UInt8]) -> Bool {
+            if actual == operand { return holds(0, 0) }
+            return actual.lexicographicallyPrecedes(operand) ? holds(0, 1) : holds(1, 0)
         }
     }
 
@@ -58,11 +58,11 @@ public struct Transaction: Sendable, Equatable {
         case count(KeyRange, Comparison, UInt64)
         /// Tests whether the key is attached to this lease. The empty id matches a key that is missing or has
         /// no lease.
-        case lease(key: [UInt8], String, isWanted: Bool)
+        case lease(key: [UInt8], String, expected: Bool)
         /// Tests whether the lease exists.
-        case leaseExists(String, isWanted: Bool)
+        case leaseExists(String, expected: Bool)
         /// Tests whether the fencing token is current.
-        case held(Fence, isWanted: Bool)
+        case held(Fence, expected: Bool)
     }
 
     /// One operation in a transaction.
@@ -103,14 +103,14 @@ public struct Transaction: Sendable, Equatable {
 
     /// The maximum number of steps, and of conditions, including all branches and nested transactions. Fixed
     /// by the binary format.
-    public static let stepCount = 128
+    public static let maxSteps = 128
     /// The maximum nesting depth, including the outermost transaction. Fixed by the binary format.
-    public static let depth = 8
+    public static let maxDepth = 8
     /// The maximum number of keys that a list step reads. Fixed by the binary format.
-    public static let listCount = 1000
+    public static let maxListCount = 1000
     /// The maximum total size of the data that a transaction reads. A transaction that reads more is
     /// rejected.
-    public static let readBytes = 8 << 20
+    public static let maxReadBytes = 8 << 20
 
     /// Whether no step of any branch writes.
     public var isReadOnly: Bool {
@@ -219,25 +219,25 @@ public struct FailedCondition: Sendable, Equatable {
 }
 
 /// The reason that a transaction was rejected.
-public enum TransactionRefusal: Sendable, Equatable {
+public enum TransactionRejection: Sendable, Equatable {
     /// A condition failed and there is no else branch.
     case conditionsFailed([FailedCondition])
     /// Two steps would write this key.
     case overlap(key: [UInt8])
     /// A step failed. The path has its index in the executed branch at each nesting level, outermost first.
-    case step(at: [Int], StepRefusal)
+    case step(at: [Int], StepRejection)
     /// The steps read more than ``Transaction/readBytes``.
-    case tooMuchRead
+    case readLimitExceeded
 }
 
 /// The reason that a step failed.
-public enum StepRefusal: Sendable, Equatable {
+public enum StepRejection: Sendable, Equatable {
     /// The value to increment is not an `Int64` in decimal.
     case notAnInteger
     /// The sum does not fit an `Int64`.
     case overflow
     /// A queue operation was rejected.
-    case queue(QueueRefusal)
+    case queue(QueueRejection)
     /// The store has no space for more messages or leases.
     case full
     /// There is no lease with this id.

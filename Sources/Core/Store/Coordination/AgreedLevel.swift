@@ -2,7 +2,7 @@ public import Primitives
 
 // The format level that the cluster has agreed on. It is stored as a row, so checkpoints include it.
 
-extension FormatLevel: Coded {
+extension FormatLevel: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         guard let number = UInt16(exactly: try reader.varint()), number > 0 else { throw .malformed }
         self.init(number)

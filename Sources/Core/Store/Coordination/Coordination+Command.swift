@@ -19,7 +19,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     /// Records that all members support this format level.
     case agree(FormatLevel)
     /// Settles the outcome of a request: if it has not been applied yet, it never will be.
-    case cancel(RequestName)
+    case cancel(RequestReference)
     /// A command that is implemented as an `Action`.
     case act(AnyAction)
     /// Broadcasts a message to all nodes.
@@ -103,7 +103,7 @@ public enum CoordinationOutcome: Sendable, Equatable {
     /// The result of an `Action`.
     case done(AnyResult)
     /// The result of a lock, election or semaphore command.
-    case seat(SeatOutcome)
+    case lock(LockOutcome)
     /// A message was broadcast in the log entry with this index. All nodes deliver announcements in index
     /// order.
     case announced(LogIndex)
@@ -116,7 +116,7 @@ public enum CoordinationOutcome: Sendable, Equatable {
 }
 
 /// The reason that a coordination command was rejected.
-public enum CoordinationRefusal: Sendable, Equatable {
+public enum CoordinationRejection: Sendable, Equatable {
     /// There is no lease with this id.
     case leaseNotFound(String)
     /// There is a lease with this id already.
@@ -126,53 +126,53 @@ public enum CoordinationRefusal: Sendable, Equatable {
     /// The idempotency key was used before, but its record was evicted: the request is not applied again.
     case outcomeEvicted
     /// A queue command was rejected.
-    case queue(QueueRefusal)
+    case queue(QueueRejection)
     /// A barrier command was rejected.
-    case barrier(BarrierRefusal)
+    case barrier(BarrierRejection)
     /// A lock, election or semaphore command was rejected.
-    case seat(SeatRefusal)
+    case lock(LockRejection)
     /// A task or worker command was rejected.
-    case task(TaskRefusal)
+    case task(TaskRejection)
     /// A job command was rejected.
-    case job(JobRefusal)
+    case job(JobRejection)
     /// A participant command was rejected.
-    case participant(ParticipantRefusal)
+    case participant(ParticipantRejection)
     /// A group command was rejected.
-    case group(GroupRefusal)
+    case group(GroupRejection)
     /// A membership change was rejected.
-    case member(MemberRefusal)
+    case member(MembershipRejection)
     /// Permission was denied, or a change to users, roles or tokens was rejected.
-    case access(AccessRefusal)
+    case access(AccessRejection)
     /// The minimum number of retained revisions exceeds the maximum.
     case historyBounds(minimum: UInt64, maximum: UInt64)
 }
 
 extension Keyspace {
     /// Applies a coordination command from a log entry of `term`.
-    mutating func carryOut(_ command: CoordinationCommand, id: RequestID, term: Term) -> Outcome {
+    mutating func apply(_ command: CoordinationCommand, id: RequestID, term: Term) -> Outcome {
         let outcome =
             switch command {
-            case .timers(let command): carryOut(command, term: term)
+            case .timers(let command): apply(command, term: term)
             case .abandon(let request): Outcome.coordinated(.abandoned(abandon(request)))
             case .cancel(let request): cancel(request)
-            case .act(let action): carryOut(action.value, for: id)
-            case .history(let command): carryOut(command)
+            case .act(let action): apply(action.value, for: id)
+            case .history(let command): apply(command)
             case .agree(let level): agree(on: level)
             case .announce(let announcement): announce(announcement, id: id)
             }
-        grantSeats()
-        coordination.shareOutGroups()
+        grantLocks()
+        coordination.rebalanceGroups()
         return outcome
     }
 
     private mutating func abandon(_ request: RequestID) -> Bool {
         guard let row = coordination.row(of: request) else { return false }
         switch row.kind {
-        case .handout: return coordination.abandonReceive(row)
-        case .taskHandout: return coordination.abandonTasks(row)
+        case .inFlightMessage: return coordination.abandonReceive(row)
+        case .taskClaim: return coordination.abandonTasks(row)
         case .jobPart: return coordination.abandonPart(row, of: request)
         case .barrierMember: return coordination.abandonBarrier(row)
-        case .seatHold, .seatWaiter: abandonSeat(row)
+        case .lockHolder, .lockWaiter: abandonLock(row)
         default: preconditionFailure("no request can wait in row \(row)")
         }
         return true
@@ -180,7 +180,7 @@ extension Keyspace {
 
     /// Applies a timer command. If the entry's term differs from the command's, a different leader measured
     /// the time, so the command is ignored.
-    private mutating func carryOut(_ command: TimerCommand, term: Term) -> Outcome {
+    private mutating func apply(_ command: TimerCommand, term: Term) -> Outcome {
         switch command {
         case .fire(let leader, let numbers):
             guard leader == term else { return .coordinated(.timers(0)) }
@@ -192,8 +192,8 @@ extension Keyspace {
                 switch target {
                 case .lease(let id): expired.append(id)
                 case .sweep(let row): sweepLeasedKeys(after: row)
-                case .seatWait(let row): endWait(row)
-                case .seatDelay(let row): coordination.endDelay(row)
+                case .lockWait(let row): endWait(row)
+                case .lockDelay(let row): coordination.endDelay(row)
                 case .outcomes: coordination.endOutcomeHour()
                 case .queue(let timer): coordination.fire(timer, at: lastTime)
                 case .barrier(let timer): coordination.fire(timer)
@@ -202,24 +202,24 @@ extension Keyspace {
                 case .job(let timer): fire(timer)
                 case .message(let number, let inbox):
                     coordination.expireMessage(number, in: inbox, at: lastTime)
-                case .revocation(let member): putOut(member)
+                case .revocation(let member): evictGroupMember(member)
                 }
             }
             _ = endLeases(expired, haveExpired: true)
             return .coordinated(.timers(count))
-        case .elapsed(let leader, let left):
+        case .elapsed(let leader, let remaining):
             guard leader == term else { return .coordinated(.timers(0)) }
-            coordination.note(left)
-            return .coordinated(.timers(left.count))
-        case .turnBack(let leader, let time):
+            coordination.recordRemaining(remaining)
+            return .coordinated(.timers(remaining.count))
+        case .rewind(let leader, let time):
             guard leader == term else { return .coordinated(.timers(0)) }
-            turnBack(to: time)
+            rewindTime(to: time)
             return .coordinated(.timers(1))
         }
     }
 }
 
-extension TimerCommand: Coded {
+extension TimerCommand: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .fire(let term, let numbers):
@@ -227,15 +227,15 @@ extension TimerCommand: Coded {
             writer.counter(term)
             writer.varint(UInt64(numbers.count))
             for number in numbers { writer.varint(number) }
-        case .elapsed(let term, let left):
+        case .elapsed(let term, let remaining):
             writer.byte(2)
             writer.counter(term)
-            writer.varint(UInt64(left.count))
-            for left in left {
-                writer.varint(left.number)
-                writer.signed(left.milliseconds)
+            writer.varint(UInt64(remaining.count))
+            for remaining in remaining {
+                writer.varint(remaining.number)
+                writer.signed(remaining.milliseconds)
             }
-        case .turnBack(let term, let time): writer.form(3, term, time.milliseconds)
+        case .rewind(let term, let time): writer.tagged(3, term, time.milliseconds)
         }
     }
 
@@ -243,22 +243,23 @@ extension TimerCommand: Coded {
         let kind = try reader.byte()
         let term: Term = try reader.counter()
         if kind == 3 {
-            self = .turnBack(term: term, to: WallTime(milliseconds: try reader.signed()))
+            self = .rewind(term: term, to: WallTime(milliseconds: try reader.signed()))
             return
         }
         let count = try reader.count()
-        guard count <= Self.mostTimers else { throw .malformed }
+        guard count <= Self.maxTimers else { throw .malformed }
         switch kind {
         case 1:
             var numbers: [UInt64] = []
             for _ in 0..<count { numbers.append(try reader.varint()) }
             self = .fire(term: term, numbers)
         case 2:
-            var left: [TimeLeft] = []
+            var remaining: [RemainingTime] = []
             for _ in 0..<count {
-                left.append(TimeLeft(number: try reader.varint(), milliseconds: try reader.signed()))
+                remaining.append(
+                    RemainingTime(number: try reader.varint(), milliseconds: try reader.signed()))
             }
-            self = .elapsed(term: term, left)
+            self = .elapsed(term: term, remaining)
         default: throw .malformed
         }
     }

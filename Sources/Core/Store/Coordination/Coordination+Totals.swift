@@ -6,7 +6,7 @@ extension Coordination {
         /// The metric name, such as `queue_messages`.
         public let name: String
         /// The metric's help text.
-        public let words: String
+        public let help: String
         /// The number of resources.
         public let count: Int
     }
@@ -18,7 +18,7 @@ extension Coordination {
             ("queue_messages", "Messages in queues, including those in flight.", .message),
             (
                 "queue_messages_handed_out", "Messages delivered to a consumer and not yet acknowledged.",
-                .handout
+                .inFlightMessage
             ),
             ("barriers", "Barriers.", .barrier), ("schedules", "Schedules.", .schedule),
             ("workers", "Registered workers.", .worker),
@@ -27,11 +27,11 @@ extension Coordination {
             ("participants", "Named client processes.", .participant),
             ("logged_messages", "Logged messages that no recipient has consumed yet.", .loggedMessage),
         ]
-        return kinds.map { Total(name: $0.name, words: $0.words, count: count(RowKey($0.kind))) }
+        return kinds.map { Total(name: $0.name, help: $0.words, count: count(RowKey($0.kind))) }
     }
 
     /// Returns the total number of holders and waiters of all locks of one kind.
-    public func seats(of kind: SeatKind) -> (holders: Int, waiters: Int) {
-        (count(.seats(.seatHold, of: kind)), count(.seats(.seatWaiter, of: kind)))
+    public func lockCounts(of kind: LockKind) -> (holders: Int, waiters: Int) {
+        (count(.locks(.lockHolder, of: kind)), count(.locks(.lockWaiter, of: kind)))
     }
 }

@@ -18,7 +18,7 @@ extension Outcome {
 
     /// Whether a prefix quota was exceeded. A retry may succeed.
     private var isOverQuota: Bool {
-        if case .refused(.coordination(.access(.overQuota))) = self { true } else { false }
+        if case .rejected(.coordination(.access(.overQuota))) = self { true } else { false }
     }
 
     /// Whether a receive or claim found no messages, tasks or job parts.
@@ -28,7 +28,7 @@ extension Outcome {
 
     /// Whether the queue did not exist. A retry may succeed.
     public var isMissingQueue: Bool {
-        if case .refused(.coordination(.queue(.notFound))) = self { true } else { false }
+        if case .rejected(.coordination(.queue(.notFound))) = self { true } else { false }
     }
 
     /// Whether this is the outcome of a coordination command that was not rejected.

@@ -11,12 +11,12 @@ public struct Coordination: Sendable {
     /// A notification for code outside the state machine.
     ///
     /// Notifications are not part of the state. The caller of `apply` drains them after each command.
-    public enum News: Sendable, Equatable {
+    public enum Notification: Sendable, Equatable {
         /// A timer was started and expires this many milliseconds from now.
         case armed(UInt64, milliseconds: Int64)
         /// The timer has a wall-clock deadline. It expires by then regardless of its duration and, if
         /// `isExact` is set, no earlier.
-        case dated(UInt64, WallTime, isExact: Bool)
+        case deadline(UInt64, WallTime, isExact: Bool)
         /// A timer was stopped.
         case disarmed(UInt64)
         /// A waiting request has completed with its final outcome.
@@ -24,7 +24,7 @@ public struct Coordination: Sendable {
         /// The resource in this row changed, so requests that wait on it should check again.
         case changed(RowKey)
         /// A lease, or a holder or waiter of a lock, changed state.
-        case stepped(CoordinationStep)
+        case transitioned(CoordinationTransition)
         /// The request broadcast a message to all nodes.
         case announced(RequestID, Announcement)
         /// The logged message with this number left its inbox, because it was consumed or expired.
@@ -38,9 +38,9 @@ public struct Coordination: Sendable {
     /// counter, so a number is never reused, even after deletions.
     public internal(set) var lastNumber: UInt64 = 0
     /// The locks whose wait queues must be checked before the command ends. Empty between commands.
-    var touched: Set<RowKey> = []
+    var dirtyLocks: Set<RowKey> = []
     /// The groups that lost members and must be rebalanced before the command ends. Empty between commands.
-    var leftGroups: Set<String> = []
+    var groupsToRebalance: Set<String> = []
     /// A summary of the outcome rows.
     var outcomes = OutcomeSummary()
     /// The memory that the rows use.
@@ -48,11 +48,11 @@ public struct Coordination: Sendable {
     /// The memory budget of the caches, cached from its row.
     package internal(set) var budget = CacheBudget()
     /// The task counts. Their row is written before the command ends.
-    public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsNew = true } }
+    public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsDirty = true } }
     /// Whether the row of ``taskCounts`` is out of date. False between commands.
-    var areTaskCountsNew = false
+    var areTaskCountsDirty = false
     /// The notifications since they were last drained.
-    public internal(set) var news: [News] = []
+    public internal(set) var notifications: [Notification] = []
 
     init(leafCapacity: Int = 64, innerCapacity: Int = 64) {
         rows = SortedMap(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
@@ -68,9 +68,9 @@ public struct Coordination: Sendable {
     }
 
     /// Removes and returns the pending notifications.
-    public mutating func takeNews() -> [News] {
-        defer { news.removeAll(keepingCapacity: true) }
-        return news
+    public mutating func takeNotifications() -> [Notification] {
+        defer { notifications.removeAll(keepingCapacity: true) }
+        return notifications
     }
 }
 
@@ -87,13 +87,13 @@ public enum RowKind: UInt8, Sendable {
     /// A request that waits or holds something. The value is the key of its waiter or hold row.
     case request = 5
     /// A lock, election or semaphore, keyed by kind and name.
-    case seat = 10
+    case lock = 10
     /// A lock's holder, keyed by lock and fencing token.
-    case seatHold = 11
+    case lockHolder = 11
     /// A lock's waiter, keyed by lock, priority and number.
-    case seatWaiter = 12
+    case lockWaiter = 12
     /// A fencing token. The value is the key of its holder's row.
-    case seatToken = 13
+    case lockToken = 13
     /// The history retention; a single row.
     case historyBounds = 50
     /// The format level that all members support; a single row.
@@ -109,7 +109,7 @@ public enum RowKind: UInt8, Sendable {
     /// An access token, keyed by id.
     case token = 56
     /// A user's rate limits, keyed by user name.
-    case useLimits = 57
+    case rateLimits = 57
     /// A storage quota, keyed by prefix.
     case quota = 58
     /// The identity of the history that the state belongs to; a single row.
@@ -148,7 +148,7 @@ public enum RowKind: UInt8, Sendable {
     /// A dedupe id, keyed by queue number and message number.
     case dedupeOrder = 26
     /// An in-flight message, keyed by the receiving request, batch number and message number.
-    case handout = 27
+    case inFlightMessage = 27
 
     /// A barrier, keyed by name.
     case barrier = 30
@@ -169,7 +169,7 @@ public enum RowKind: UInt8, Sendable {
     case taskDedupe = 65
     /// Not a stored row. It appears, with the task numbers, in the `request` row of a request that claimed
     /// tasks.
-    case taskHandout = 66
+    case taskClaim = 66
     /// A finished task, in order of completion.
     case finishedTask = 67
     /// The task counts; a single row.
@@ -210,7 +210,7 @@ public enum RowKind: UInt8, Sendable {
     /// A group whose members share partitions, keyed by name.
     case group = 90
     /// A group's partition assignments, keyed by group name.
-    case groupPlaces = 91
+    case groupAssignments = 91
     /// A group member, keyed by group name and member name.
     case groupMember = 92
 
@@ -230,12 +230,12 @@ public struct RowKey: Hashable, Sendable {
     public private(set) var bytes: [UInt8]
 
     /// Creates the prefix that all rows of a kind share.
-    public init(_ kind: RowKind) { self.init(kind, room: 24) }
+    public init(_ kind: RowKind) { self.init(kind, capacity: 24) }
 
     /// Reserves space for `capacity` more bytes.
-    private init(_ kind: RowKind, room: Int) {
+    private init(_ kind: RowKind, capacity: Int) {
         bytes = []
-        bytes.reserveCapacity(1 + room)
+        bytes.reserveCapacity(1 + capacity)
         bytes.append(kind.rawValue)
     }
 
@@ -244,7 +244,7 @@ public struct RowKey: Hashable, Sendable {
 
     /// Creates a key from a name, which must not contain zero bytes.
     public init(_ kind: RowKind, _ name: String) {
-        self.init(kind, room: name.utf8.count + 9)
+        self.init(kind, capacity: name.utf8.count + 9)
         bytes.append(contentsOf: name.utf8)
         bytes.append(0)
     }
@@ -285,14 +285,15 @@ public struct RowKey: Hashable, Sendable {
 
 extension Coordination {
     /// Returns the resources of one kind in name order, starting after `cursor`.
-    func things<Thing: Coded>(_ kind: RowKind, after cursor: String?, limit: Int) -> [Thing] {
-        var things: [Thing] = []
+    func resources<Resource: BinaryCodable>(_ kind: RowKind, after cursor: String?, limit: Int) -> [Resource]
+    {
+        var resources: [Resource] = []
         forEach(RowKey(kind), after: cursor.map { RowKey(kind, $0) }) { _, value in
-            guard things.count < limit else { return false }
-            things.append(Self.decode(value))
+            guard resources.count < limit else { return false }
+            resources.append(Self.decode(value))
             return true
         }
-        return things
+        return resources
     }
 }
 
@@ -310,21 +311,23 @@ extension Coordination {
     public func row(of request: RequestID) -> RowKey? { bytes(RowKey(request)).map { RowKey(bytes: $0) } }
 
     /// Records the row in which a request waits or holds something. Remove the record together with that row.
-    mutating func note(_ request: RequestID, in row: RowKey) { set(RowKey(request), bytes: row.bytes) }
+    mutating func trackRequest(_ request: RequestID, in row: RowKey) {
+        set(RowKey(request), bytes: row.bytes)
+    }
 
     /// Removes the record of a request that no longer waits or holds anything.
-    mutating func forget(_ request: RequestID) { remove(RowKey(request)) }
+    mutating func untrackRequest(_ request: RequestID) { remove(RowKey(request)) }
 }
 
 extension Coordination {
     /// Returns a row's decoded value, or nil if the row does not exist.
-    func value<Value: Coded>(_ key: RowKey, as _: Value.Type = Value.self) -> Value? {
+    func value<Value: BinaryCodable>(_ key: RowKey, as _: Value.Type = Value.self) -> Value? {
         bytes(key).map { Self.decode($0) }
     }
 
     /// Returns the value of a kind's single row, or `fallback` if it does not exist. Returns nil if it is
     /// malformed, which can happen when it comes from a checkpoint.
-    func only<Value: Coded>(_ kind: RowKind, or fallback: Value) -> Value? {
+    func singleton<Value: BinaryCodable>(_ kind: RowKind, or fallback: Value) -> Value? {
         guard let bytes = bytes(RowKey(kind)) else { return fallback }
         var reader = ByteReader(bytes)
         guard let value = try? Value(reading: &reader), (try? reader.expectEnd()) != nil else { return nil }
@@ -334,17 +337,17 @@ extension Coordination {
     /// Returns a row's raw value, or nil if the row does not exist.
     func bytes(_ key: RowKey) -> [UInt8]? {
         unsafe key.bytes.withUnsafeBytes { bytes in
-            unsafe rows.find(Place(bytes)).map { unsafe Row($0).value }
+            unsafe rows.find(SearchKey(bytes)).map { unsafe Row($0).value }
         }
     }
 
     /// Returns whether the row exists.
-    func has(_ key: RowKey) -> Bool {
-        unsafe key.bytes.withUnsafeBytes { unsafe rows.find(Place($0)) != nil }
+    func contains(_ key: RowKey) -> Bool {
+        unsafe key.bytes.withUnsafeBytes { unsafe rows.find(SearchKey($0)) != nil }
     }
 
     /// Inserts or replaces a row.
-    mutating func set(_ key: RowKey, _ value: some Coded) {
+    mutating func set(_ key: RowKey, _ value: some BinaryCodable) {
         var writer = ByteWriter(capacity: 64)
         value.encode(into: &writer)
         set(key, bytes: writer.take())
@@ -354,8 +357,8 @@ extension Coordination {
     mutating func set(_ key: RowKey, bytes value: [UInt8] = []) {
         unsafe key.bytes.withUnsafeBytes { key in
             unsafe value.withUnsafeBytes { value in
-                let spot = unsafe rows.spot(at: Place(key))
-                if let old = unsafe rows.element(at: spot) {
+                let slot = unsafe rows.position(at: SearchKey(key))
+                if let old = unsafe rows.element(at: slot) {
                     byteCount -= unsafe old._withUnsafeGuaranteedRef { $0.keyCount + $0.valueCount }
                     unsafe footprint.remove(old.takeUnretainedValue())
                 }
@@ -363,7 +366,7 @@ extension Coordination {
                 let record = unsafe Record.make(
                     key: key, value: value, createRevision: .zero, modRevision: .zero, version: 1)
                 unsafe footprint.add(record.takeUnretainedValue())
-                unsafe rows.put(record, at: spot)
+                unsafe rows.put(record, at: slot)
             }
         }
     }
@@ -371,7 +374,7 @@ extension Coordination {
     /// Removes a row. Returns false if it did not exist.
     @discardableResult mutating func remove(_ key: RowKey) -> Bool {
         unsafe key.bytes.withUnsafeBytes { bytes in
-            guard let old = unsafe rows.remove(at: Place(bytes)) else { return false }
+            guard let old = unsafe rows.remove(at: SearchKey(bytes)) else { return false }
             byteCount -= old.keyCount + old.valueCount
             footprint.remove(old)
             return true
@@ -380,7 +383,7 @@ extension Coordination {
 
     /// Removes all rows that begin with `prefix`. Their memory is freed when the result is released.
     mutating func removeAll(_ prefix: RowKey) -> [DeletedRecords] {
-        let parts = unsafe KeyRange.prefix(prefix.bytes).withPlaces {
+        let parts = unsafe KeyRange.prefix(prefix.bytes).withSearchKeys {
             unsafe rows.removeAll(from: $0, to: $1, inPartsOf: Limits.sweepCount)
         }.map { unsafe DeletedRecords($0) }
         for part in parts { part.forEach { byteCount -= $0.keyCount + $0.valueCount } }
@@ -403,8 +406,10 @@ extension Coordination {
         let start = last.map { $0.bytes + [0] } ?? prefix.bytes
         unsafe start.withUnsafeBytes { start in
             unsafe prefix.bytes.withUnsafeBytes { prefix in
-                unsafe rows.scan(from: Place(start), to: nil) { record in
-                    guard unsafe Place.commonCount(prefix, record.key, limit: prefix.count) == prefix.count
+                unsafe rows.scan(from: SearchKey(start), to: nil) { record in
+                    guard
+                        unsafe SearchKey.commonPrefixLength(prefix, record.key, limit: prefix.count)
+                            == prefix.count
                     else { return false }
                     return body(record)
                 }
@@ -442,13 +447,13 @@ extension Coordination {
     /// Returns the number of rows from `start` up to but excluding `end`.
     func countRows(from start: RowKey, to end: RowKey) -> Int {
         unsafe start.bytes.withUnsafeBytes { start in
-            unsafe end.bytes.withUnsafeBytes { unsafe rows.count(from: Place(start), to: Place($0)) }
+            unsafe end.bytes.withUnsafeBytes { unsafe rows.count(from: SearchKey(start), to: SearchKey($0)) }
         }
     }
 
     /// Decodes a row's value. Rows are written by this code or come from a verified checkpoint, so a failure
     /// means that the state is corrupt and stops the process.
-    static func decode<Value: Coded>(_ bytes: [UInt8]) -> Value {
+    static func decode<Value: BinaryCodable>(_ bytes: [UInt8]) -> Value {
         do throws(ByteReaderError) {
             var reader = ByteReader(bytes)
             let value = try Value(reading: &reader)

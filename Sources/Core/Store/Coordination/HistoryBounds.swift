@@ -48,7 +48,7 @@ public struct HistoryCommand: Sendable, Equatable {
     public var isEmpty: Bool { self == HistoryCommand() }
 }
 
-extension HistoryBounds: Coded {
+extension HistoryBounds: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         maximumAge = try reader.signed()
         minimumRevisions = try reader.varint()
@@ -61,7 +61,7 @@ extension HistoryBounds: Coded {
     }
 }
 
-extension HistoryCommand: Coded {
+extension HistoryCommand: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.bool(maximumAge != nil)
         if let maximumAge { writer.signed(maximumAge) }
@@ -76,26 +76,26 @@ extension HistoryCommand: Coded {
         minimumRevisions = try reader.next()
         maximumRevisions = try reader.next()
         maximumBytes = try reader.next()
-        let isSound =
+        let isValid =
             maximumAge.map(HistoryBounds.ages.contains) ?? true
             && minimumRevisions.map(HistoryBounds.revisions.contains) ?? true
             && maximumRevisions.map(HistoryBounds.revisions.contains) ?? true
             && maximumBytes.map(HistoryBounds.bytes.contains) ?? true
-        guard isSound else { throw .malformed }
+        guard isValid else { throw .malformed }
     }
 }
 
 // MARK: - State machine
 
 extension Keyspace {
-    mutating func carryOut(_ command: HistoryCommand) -> Outcome {
+    mutating func apply(_ command: HistoryCommand) -> Outcome {
         var bounds = historyBounds
         if let age = command.maximumAge { bounds.maximumAge = age }
         if let count = command.minimumRevisions { bounds.minimumRevisions = count }
         if let count = command.maximumRevisions { bounds.maximumRevisions = count }
         if let count = command.maximumBytes { bounds.maximumBytes = count }
         guard bounds.minimumRevisions <= bounds.maximumRevisions else {
-            return .refused(
+            return .rejected(
                 .coordination(
                     .historyBounds(minimum: bounds.minimumRevisions, maximum: bounds.maximumRevisions)))
         }

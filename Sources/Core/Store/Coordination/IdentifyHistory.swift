@@ -1,7 +1,7 @@
 package import Primitives
 
-extension HistoryStamp: Coded {}
-extension HistoryID: Coded {}
+extension HistoryStamp: BinaryCodable {}
+extension HistoryID: BinaryCodable {}
 
 extension HistoryStamp: ActionResult {
     package static let code = ActionCode(59)
@@ -13,23 +13,23 @@ extension HistoryStamp: ActionResult {
 /// the restore itself: members restore at different times and must end up with equal states.
 package struct IdentifyHistory: Action {
     package static let code = ActionCode(59, 1)
-    package static var leastLevel: FormatLevel { .historyIdentity }
+    package static var minLevel: FormatLevel { .historyIdentity }
     package var id = HistoryID.zero
     /// The leader's wall clock, in milliseconds since 1970.
     package var clock: Int64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f.hidden(&clock)
         try f.check(id != .zero, "id", "must not be zero")
     }
 
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         nil  // Only a leader proposes it.
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> HistoryStamp {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> HistoryStamp {
         guard state.history.id == nil else { return state.history }
         var advancesCounters = state.history.isPendingRestore
         if isPlanted(.restoreRepeatsNumbers) { advancesCounters = false }

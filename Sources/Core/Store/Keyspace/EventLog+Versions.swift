@@ -7,7 +7,7 @@ extension EventLog {
     /// must not outlive the keyspace.
     @unsafe struct Version {
         let record: Unmanaged<Record>
-        let place: Int?
+        let index: Int?
 
         var revision: UInt64 { unsafe record._withUnsafeGuaranteedRef { $0.modRevision.rawValue } }
     }
@@ -15,14 +15,14 @@ extension EventLog {
     /// Returns the version of a key at a revision, which may be a tombstone. `head` is the newest version.
     func version(of head: Record, notAfter revision: Revision) -> Record? {
         guard head.modRevision > revision else { return head }
-        guard var place = place(of: head) else { return nil }
+        guard var index = index(of: head) else { return nil }
         while true {
-            if let (far, _) = jump(from: place), self[far].revision > revision {
-                place = far
-            } else if let near = previous(of: place), self[near].revision > revision {
-                place = near
+            if let (far, _) = jump(from: index), self[far].revision > revision {
+                index = far
+            } else if let near = previous(of: index), self[near].revision > revision {
+                index = near
             } else {
-                return unsafe self[place].superseded?.takeUnretainedValue()
+                return unsafe self[index].superseded?.takeUnretainedValue()
             }
         }
     }
@@ -35,8 +35,8 @@ extension EventLog {
     ) -> (records: [Record], more: Bool) {
         guard low < high else { return ([], false) }
         guard let newest = version(of: head, notAfter: Revision(high - 1)) else { return ([], false) }
-        var version = unsafe Version(record: .passUnretained(newest), place: place(of: newest))
-        guard unsafe version.revision >= low, unsafe !newest.isTombstone || version.place != nil else {
+        var version = unsafe Version(record: .passUnretained(newest), index: index(of: newest))
+        guard unsafe version.revision >= low, unsafe !newest.isTombstone || version.index != nil else {
             return ([], false)
         }
         let all = unsafe distance(from: version, to: low) + 1
@@ -57,40 +57,40 @@ extension EventLog {
     // MARK: Following links
 
     /// Returns the index of the same key's previous event, or nil if it was compacted.
-    func previous(of place: Int) -> Int? {
-        let distance = Int(self[place].previous)
-        return distance > 0 && distance <= place ? place - distance : nil
+    func previous(of index: Int) -> Int? {
+        let distance = Int(self[index].previous)
+        return distance > 0 && distance <= index ? index - distance : nil
     }
 
     /// Returns the target of an event's skip link and the number of the key's events that it spans, or nil if
     /// the target was compacted.
-    func jump(from place: Int) -> (place: Int, steps: Int)? {
-        let distance = Int(self[place].jump)
-        guard distance > 0, distance <= place else { return nil }
-        return (place - distance, 1 << Int(self[place].jumpOrder) - 1)
+    func jump(from index: Int) -> (place: Int, steps: Int)? {
+        let distance = Int(self[index].jump)
+        guard distance > 0, distance <= index else { return nil }
+        return (index - distance, 1 << Int(self[index].jumpOrder) - 1)
     }
 
     /// Returns the previous version. A tombstone whose event was compacted is no longer part of the history.
     private func previous(of version: Version) -> Version? {
-        guard let place = unsafe version.place, let older = unsafe self[place].superseded else { return nil }
-        let olderPlace = previous(of: place)
-        if olderPlace == nil, unsafe older._withUnsafeGuaranteedRef({ $0.isTombstone }) { return nil }
-        return unsafe Version(record: older, place: olderPlace)
+        guard let index = unsafe version.index, let older = unsafe self[index].superseded else { return nil }
+        let olderIndex = previous(of: index)
+        if olderIndex == nil, unsafe older._withUnsafeGuaranteedRef({ $0.isTombstone }) { return nil }
+        return unsafe Version(record: older, index: olderIndex)
     }
 
     /// Returns the number of versions before `version` with revisions of at least `low`.
     private func distance(from version: Version, to low: UInt64) -> Int {
         var steps = 0
-        var place = unsafe version.place
-        while let from = place {
+        var index = unsafe version.index
+        while let from = index {
             if let (far, passed) = jump(from: from), self[far].revision.rawValue >= low {
                 steps += passed
-                place = far
+                index = far
             } else {
-                let here = unsafe Version(record: self[from].record, place: from)
+                let here = unsafe Version(record: self[from].record, index: from)
                 guard let older = unsafe previous(of: here), unsafe older.revision >= low else { break }
                 steps += 1
-                place = unsafe older.place
+                index = unsafe older.index
             }
         }
         return steps
@@ -99,14 +99,14 @@ extension EventLog {
     /// Returns the version `steps` before the given one, which must exist.
     private func back(from version: Version, by steps: Int) -> Version {
         var version = unsafe version
-        var left = steps
-        while left > 0 {
-            if let place = unsafe version.place, let (far, passed) = jump(from: place), passed <= left {
-                unsafe version = unsafe Version(record: self[far].record, place: far)
-                left -= passed
+        var remaining = steps
+        while remaining > 0 {
+            if let index = unsafe version.index, let (far, passed) = jump(from: index), passed <= remaining {
+                unsafe version = unsafe Version(record: self[far].record, index: far)
+                remaining -= passed
             } else if let older = unsafe previous(of: version) {
                 unsafe version = unsafe older
-                left -= 1
+                remaining -= 1
             } else {
                 break
             }

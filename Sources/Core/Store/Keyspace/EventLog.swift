@@ -30,40 +30,40 @@ import Primitives
 /// one chunk and the list of chunks.
 ///
 /// Like a tree node, it is copy-on-write: a log mutates it only if it is uniquely referenced.
-private final class EventPiece: ManagedBuffer<EventPiece.Header, Event> {
+private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
     struct Header {
         var count = 0
         /// The number of leading events whose superseded records have been released.
-        var forgotten = 0
+        var released = 0
     }
 
     static let capacity = 256
 
-    static func make() -> EventPiece {
-        let buffer = EventPiece.create(minimumCapacity: capacity) { _ in Header() }
-        return unsafe unsafeDowncast(buffer, to: EventPiece.self)
+    static func make() -> EventChunk {
+        let buffer = EventChunk.create(minimumCapacity: capacity) { _ in Header() }
+        return unsafe unsafeDowncast(buffer, to: EventChunk.self)
     }
 
-    deinit { unsafe forget(upTo: counts.pointee.count) }
+    deinit { unsafe releaseSuperseded(upTo: counts.pointee.count) }
 
-    func copy() -> EventPiece {
-        let copy = EventPiece.make()
-        let (forgotten, count) = unsafe (counts.pointee.forgotten, counts.pointee.count)
+    func copy() -> EventChunk {
+        let copy = EventChunk.make()
+        let (released, count) = unsafe (counts.pointee.released, counts.pointee.count)
         unsafe copy.events.initialize(from: events, count: count)
         unsafe copy.counts.pointee = unsafe counts.pointee
-        for place in forgotten..<count {
-            if let superseded = unsafe events[place].superseded {
+        for index in released..<count {
+            if let superseded = unsafe events[index].superseded {
                 unsafe Prefetch.request(superseded.toOpaque())
             }
         }
-        for place in forgotten..<count { _ = unsafe events[place].superseded?.retain() }
+        for index in released..<count { _ = unsafe events[index].superseded?.retain() }
         return copy
     }
 
     /// Releases the records that the events before `end` superseded.
-    func forget(upTo end: Int) {
-        for place in unsafe counts.pointee.forgotten..<end { unsafe events[place].superseded?.release() }
-        unsafe counts.pointee.forgotten = end
+    func releaseSuperseded(upTo end: Int) {
+        for index in unsafe counts.pointee.released..<end { unsafe events[index].superseded?.release() }
+        unsafe counts.pointee.released = end
     }
 
     /// A pointer to `header`, which avoids the exclusivity checks of a class property.
@@ -77,18 +77,18 @@ private final class EventPiece: ManagedBuffer<EventPiece.Header, Event> {
 /// The changes that have not been compacted.
 struct EventLog: Sendable {
     /// A chunk is mutated only if it is uniquely referenced.
-    nonisolated(unsafe) private var pieces: [EventPiece] = []
+    nonisolated(unsafe) private var chunks: [EventChunk] = []
     /// The number of events removed from the first chunk.
-    private var gone = 0
+    private var removedCount = 0
     private(set) var count = 0
 
     /// The oldest event.
     var first: Event? { count > 0 ? self[0] : nil }
 
     /// The event at an index, counted from the oldest. It must not outlive the log.
-    subscript(place: Int) -> Event {
-        let place = place &+ gone
-        return unsafe pieces[place / EventPiece.capacity].events[place % EventPiece.capacity]
+    subscript(index: Int) -> Event {
+        let index = index &+ removedCount
+        return unsafe chunks[index / EventChunk.capacity].events[index % EventChunk.capacity]
     }
 
     /// Appends an event. Takes ownership of the reference to `superseded`. `guess` is the likely index of the
@@ -98,17 +98,17 @@ struct EventLog: Sendable {
         isDelete: Bool, guess: Int? = nil
     ) {
         let (previous, jump, order) = unsafe link(to: superseded, guess)
-        let used = (gone + count) % EventPiece.capacity
-        if used == 0 { unsafe pieces.append(.make()) }
-        let last = unsafe pieces.count - 1
-        if unsafe !isKnownUniquelyReferenced(&pieces[last]) {
-            unsafe pieces[last] = unsafe pieces[last].copy()
+        let used = (removedCount + count) % EventChunk.capacity
+        if used == 0 { unsafe chunks.append(.make()) }
+        let last = unsafe chunks.count - 1
+        if unsafe !isKnownUniquelyReferenced(&chunks[last]) {
+            unsafe chunks[last] = unsafe chunks[last].copy()
         }
         let event = unsafe Event(
             revision: revision, time: time, record: record, superseded: superseded, previous: previous,
             jump: jump, jumpOrder: order, isDelete: isDelete)
-        unsafe (pieces[last].events + used).initialize(to: event)
-        unsafe pieces[last].counts.pointee.count = used + 1
+        unsafe (chunks[last].events + used).initialize(to: event)
+        unsafe chunks[last].counts.pointee.count = used + 1
         count += 1
     }
 
@@ -121,63 +121,63 @@ struct EventLog: Sendable {
         to superseded: Unmanaged<Record>?, _ guess: Int?
     ) -> (previous: UInt32, jump: UInt32, order: UInt8) {
         guard let superseded = unsafe superseded,
-            let place = unsafe isChange(guess, of: superseded)
-                ? guess : superseded._withUnsafeGuaranteedRef({ self.place(of: $0) })
+            let index = unsafe isChange(guess, of: superseded)
+                ? guess : superseded._withUnsafeGuaranteedRef({ self.index(of: $0) })
         else { return (0, 0, 0) }
-        let previous = UInt32(count - place)
-        guard let (middle, near) = jump(from: place), let (end, far) = jump(from: middle), near == far else {
+        let previous = UInt32(count - index)
+        guard let (middle, near) = jump(from: index), let (end, far) = jump(from: middle), near == far else {
             return (previous, previous, 1)
         }
-        return (previous, UInt32(count - end), self[place].jumpOrder + 1)
+        return (previous, UInt32(count - end), self[index].jumpOrder + 1)
     }
 
     /// Returns whether the event at `index` wrote this record, which must be alive.
-    private func isChange(_ place: Int?, of record: Unmanaged<Record>) -> Bool {
-        guard let place, place < count else { return false }
-        return unsafe self[place].record.toOpaque() == record.toOpaque()
+    private func isChange(_ index: Int?, of record: Unmanaged<Record>) -> Bool {
+        guard let index, index < count else { return false }
+        return unsafe self[index].record.toOpaque() == record.toOpaque()
     }
 
     /// The index of the previous event for the last event's key, or nil if it was compacted.
-    var placeBeforeLast: Int? { count > 0 ? previous(of: count - 1) : nil }
+    var previousIndexOfLast: Int? { count > 0 ? previous(of: count - 1) : nil }
 
     /// Removes the oldest event, which must exist.
     mutating func removeFirst() {
         count -= 1
-        gone += 1
-        if gone == EventPiece.capacity || count == 0 {
-            unsafe pieces.removeFirst()
-            gone = 0
-        } else if unsafe isKnownUniquelyReferenced(&pieces[0]) {
-            unsafe pieces[0].forget(upTo: gone)
+        removedCount += 1
+        if removedCount == EventChunk.capacity || count == 0 {
+            unsafe chunks.removeFirst()
+            removedCount = 0
+        } else if unsafe isKnownUniquelyReferenced(&chunks[0]) {
+            unsafe chunks[0].releaseSuperseded(upTo: removedCount)
             // Records that will be released soon are probably not cached. Prefetch each one in full, because
             // its memory is reused for the next record and that write would stall.
-            let coming = unsafe min(gone + Prefetch.distance, pieces[0].counts.pointee.count - 1)
-            if let superseded = unsafe pieces[0].events[coming].superseded {
-                unsafe Prefetch.request(superseded.toOpaque(), lines: Prefetch.mostLines)
+            let ahead = unsafe min(removedCount + Prefetch.distance, chunks[0].counts.pointee.count - 1)
+            if let superseded = unsafe chunks[0].events[ahead].superseded {
+                unsafe Prefetch.request(superseded.toOpaque(), lines: Prefetch.maxLines)
             }
         }
     }
 
     /// Corrects event times later than `time`, which came from a clock that was `error` milliseconds ahead.
     /// The times remain sorted.
-    mutating func turnBack(to time: WallTime, by error: Int64) {
-        let start = firstPlace(after: time)
-        let least = start > 0 ? self[start - 1].time : WallTime(milliseconds: 0)
-        for place in start..<count {
-            let place = place + gone
-            let piece = place / EventPiece.capacity
-            if unsafe !isKnownUniquelyReferenced(&pieces[piece]) {
-                unsafe pieces[piece] = unsafe pieces[piece].copy()
+    mutating func rewind(to time: WallTime, by error: Int64) {
+        let start = firstIndex(after: time)
+        let minimum = start > 0 ? self[start - 1].time : WallTime(milliseconds: 0)
+        for index in start..<count {
+            let index = index + removedCount
+            let chunk = index / EventChunk.capacity
+            if unsafe !isKnownUniquelyReferenced(&chunks[chunk]) {
+                unsafe chunks[chunk] = unsafe chunks[chunk].copy()
             }
-            let event = unsafe pieces[piece].events + place % EventPiece.capacity
-            unsafe event.pointee.time = unsafe max(least, event.pointee.time.turnedBack(to: time, by: error))
+            let event = unsafe chunks[chunk].events + index % EventChunk.capacity
+            unsafe event.pointee.time = unsafe max(minimum, event.pointee.time.rewound(to: time, by: error))
         }
     }
 
     // MARK: Searching
 
     /// Returns the index of the first event with a revision above `revision`.
-    func firstPlace(after revision: Revision) -> Int {
+    func firstIndex(after revision: Revision) -> Int {
         guard count > 0, self[count - 1].revision > revision else { return count }
         var (low, high) = (0, count - 1)
         // Usually each revision has one event, which makes this guess exact.
@@ -197,18 +197,18 @@ struct EventLog: Sendable {
     }
 
     /// Returns the index of the event that wrote a record, or nil if it was compacted.
-    func place(of record: Record) -> Int? {
+    func index(of record: Record) -> Int? {
         let revision = record.modRevision
         guard count > 0, revision >= self[0].revision else { return nil }
-        var low = firstPlace(after: revision.previous)
+        var low = firstIndex(after: revision.previous)
         guard low < count, self[low].revision == revision else { return nil }
-        let wanted = unsafe Unmanaged.passUnretained(record).toOpaque()
-        if unsafe self[low].record.toOpaque() == wanted { return low }
-        var high = firstPlace(after: revision)
+        let target = unsafe Unmanaged.passUnretained(record).toOpaque()
+        if unsafe self[low].record.toOpaque() == target { return low }
+        var high = firstIndex(after: revision)
         while low < high {
             let middle = (low + high) / 2
             let order = unsafe self[middle].record._withUnsafeGuaranteedRef {
-                unsafe Place.compare($0.key, record.key)
+                unsafe SearchKey.compare($0.key, record.key)
             }
             if order == 0 { return middle }
             if order < 0 { low = middle + 1 } else { high = middle }

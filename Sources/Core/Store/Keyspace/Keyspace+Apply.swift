@@ -30,66 +30,69 @@ extension Keyspace {
                 let command = try unsafe CommandView(bytes)
                 if unsafe changesMore(than: limit, command.operation) { return nil }
                 advance(to: index, term)
-                return unsafe carryOut(command)
+                return unsafe apply(command)
             } catch {
                 advance(to: index, term)
-                return .refused(.malformedCommand)
+                return .rejected(.malformedCommand)
             }
         }
     }
 
-    private mutating func carryOut(_ command: consuming CommandView) -> Outcome {
+    private mutating func apply(_ command: consuming CommandView) -> Outcome {
         lastTime = unsafe max(lastTime, command.time)
         let before = changeCount
         let id = unsafe command.requestID
-        let once = unsafe command.once
+        let idempotencyKey = unsafe command.idempotencyKey
         let fences = unsafe command.fences
         let outcome: Outcome
-        let sender = unsafe access.isFounded || once != nil ? principal(named: command.principal) : nil
-        if access.isFounded, let sender,
-            let denial = unsafe denial(of: command.operation, behind: fences, by: sender.judge)
+        let sender =
+            unsafe access.isBootstrapped || idempotencyKey != nil ? principal(named: command.principal) : nil
+        if access.isBootstrapped, let sender,
+            let denial = unsafe denial(of: command.operation, behind: fences, by: sender.authorizer)
         {
             // A denial is not stored under the idempotency key, because a retry may be allowed.
-            outcome = .refused(denial)
-        } else if once != nil || coordination.outcomes.count > 0 {
-            let principal = sender?.who.user ?? ""
-            if isPlanted(.fencesBeforeOutcomes), let refusal = refusal(of: fences) {
-                outcome = .refused(refusal)
-            } else if let known = knownOutcome(of: id, once, principal: principal) {
+            outcome = .rejected(denial)
+        } else if idempotencyKey != nil || coordination.outcomes.count > 0 {
+            let principal = sender?.principal.user ?? ""
+            if isPlanted(.fencesBeforeOutcomes), let rejection = rejection(of: fences) {
+                outcome = .rejected(rejection)
+            } else if let known = knownOutcome(of: id, idempotencyKey, principal: principal) {
                 outcome = known
             } else {
-                outcome = unsafe carryOut(command.operation, behind: fences, id: id, by: sender)
-                if let once, !outcome.isProvisional {
-                    rememberOutcome(outcome, of: id, once, principal: principal)
+                outcome = unsafe apply(command.operation, behind: fences, id: id, by: sender)
+                if let idempotencyKey, !outcome.isProvisional {
+                    storeOutcome(outcome, of: id, idempotencyKey, principal: principal)
                 }
                 if coordination.outcomes.waiting > 0 { coordination.settleOutcomes() }
             }
         } else {
-            outcome = unsafe carryOut(command.operation, behind: fences, id: id, by: sender)
+            outcome = unsafe apply(command.operation, behind: fences, id: id, by: sender)
         }
         coordination.storeTaskCounts()
         if id != .none {
             requests.append(
                 RequestRecord(
                     id: id, index: appliedIndex, term: appliedTerm, revision: revision,
-                    verdict: outcome.verdict))
+                    status: outcome.status))
         }
         freeHistory(added: changeCount - before)
         return outcome
     }
 
-    private mutating func carryOut(
+    private mutating func apply(
         _ operation: consuming OperationView, behind fences: [Fence], id: RequestID,
-        by sender: KnownPrincipal?
+        by sender: ResolvedPrincipal?
     ) -> Outcome {
-        if let refusal = refusal(of: fences) { return .refused(refusal) }
-        return unsafe carryOut(operation, id: id, by: sender)
+        if let rejection = rejection(of: fences) { return .rejected(rejection) }
+        return unsafe apply(operation, id: id, by: sender)
     }
 
-    private mutating func carryOut(
-        _ operation: consuming OperationView, id: RequestID, by sender: KnownPrincipal?
+    private mutating func apply(
+        _ operation: consuming OperationView, id: RequestID, by sender: ResolvedPrincipal?
     ) -> Outcome {
-        if !quotas.isEmpty, let refusal = unsafe overdraft(of: operation) { return .refused(refusal) }
+        if !quotas.isEmpty, let rejection = unsafe quotaRejection(of: operation) {
+            return .rejected(rejection)
+        }
         switch unsafe consume operation {
         case .put(let put, let condition, let returnPrevious):
             return unsafe self.put(put, condition, returnPrevious: returnPrevious)
@@ -104,21 +107,21 @@ extension Keyspace {
         case .compact(let target):
             return compact(target)
         case .transaction(let transaction):
-            return carryOut(transaction)
+            return apply(transaction)
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
             return unsafe self.put(put, condition, returnPrevious: returnPrevious, lease: lease)
         case .coordinate(let command):
-            if let sender, sender.judge.isKnown, sender.judge.knowsOwners { self.sender = sender }
+            if let sender, sender.authorizer.isKnown, sender.authorizer.checksOwners { self.sender = sender }
             defer { self.sender = nil }
-            return carryOut(command, id: id, term: appliedTerm)
+            return apply(command, id: id, term: appliedTerm)
         }
     }
 
     // MARK: Operations
 
-    mutating func put(_ put: PutView, _ condition: Guard?, returnPrevious: Bool) -> Outcome {
-        if let condition, let refusal = unsafe refusal(of: condition, for: put.key) {
-            return .refused(refusal)
+    mutating func put(_ put: PutView, _ condition: Precondition?, returnPrevious: Bool) -> Outcome {
+        if let condition, let rejection = unsafe rejection(of: condition, for: put.key) {
+            return .rejected(rejection)
         }
         revision = revision.next
         let written = unsafe write(key: put.key, value: put.value, type: put.type)
@@ -130,15 +133,15 @@ extension Keyspace {
     }
 
     private mutating func put(
-        _ put: PutView, _ condition: Guard?, returnPrevious: Bool, lease: LeaseChoice
+        _ put: PutView, _ condition: Precondition?, returnPrevious: Bool, lease: LeaseChoice
     ) -> Outcome {
-        if let condition, let refusal = unsafe refusal(of: condition, for: put.key) {
-            return .refused(refusal)
+        if let condition, let rejection = unsafe rejection(of: condition, for: put.key) {
+            return .rejected(rejection)
         }
-        switch refusal(of: lease) {
+        switch rejection(of: lease) {
         case nil: break
-        case .leaseNotFound(let id): return .refused(.coordination(.leaseNotFound(id)))
-        default: return .refused(.coordination(.full))
+        case .leaseNotFound(let id): return .rejected(.coordination(.leaseNotFound(id)))
+        default: return .rejected(.coordination(.full))
         }
         let id = unsafe leaseID(lease, for: put.key)
         return unsafe self.put(put, under: id, returnPrevious: returnPrevious)
@@ -160,12 +163,14 @@ extension Keyspace {
     }
 
     mutating func delete(
-        _ key: UnsafeRawBufferPointer, _ condition: Guard?, returnPrevious: Bool, mustExist: Bool
+        _ key: UnsafeRawBufferPointer, _ condition: Precondition?, returnPrevious: Bool, mustExist: Bool
     ) -> Outcome {
-        if let condition, let refusal = unsafe refusal(of: condition, for: key) { return .refused(refusal) }
-        guard unsafe current.find(Place(key)) != nil else {
+        if let condition, let rejection = unsafe rejection(of: condition, for: key) {
+            return .rejected(rejection)
+        }
+        guard unsafe current.find(SearchKey(key)) != nil else {
             return mustExist
-                ? .refused(.keyNotFound) : .deleted(count: 0, revision: revision, previous: nil)
+                ? .rejected(.keyNotFound) : .deleted(count: 0, revision: revision, previous: nil)
         }
         revision = revision.next
         let old = unsafe erase(key)
@@ -176,10 +181,10 @@ extension Keyspace {
         _ start: UnsafeRawBufferPointer, _ end: UnsafeRawBufferPointer?
     ) -> Outcome {
         var removed: [DeletedRecords] = []
-        if unsafe end.map({ unsafe Place.compare(start, $0) < 0 }) ?? true {
-            let end = unsafe end.map { unsafe Place($0) }
+        if unsafe end.map({ unsafe SearchKey.compare(start, $0) < 0 }) ?? true {
+            let end = unsafe end.map { unsafe SearchKey($0) }
             removed = unsafe current.removeAll(
-                from: Place(start), to: end, inPartsOf: max(limits.deletionsAtOnce, 1)
+                from: SearchKey(start), to: end, inPartsOf: max(limits.deletionBatchSize, 1)
             ).map { unsafe DeletedRecords($0) }
         }
         if !removed.isEmpty { revision = revision.next }
@@ -192,7 +197,7 @@ extension Keyspace {
             }
         }
         if leased > 0 { detach(removed, leased: leased) }
-        remember(deleted: removed, count: count)
+        recordChange(deleted: removed, count: count)
         return .deleted(count: count, revision: revision, previous: nil)
     }
 
@@ -200,7 +205,7 @@ extension Keyspace {
         let sum: Int64
         switch unsafe self.sum(of: key, by) {
         case .success(let number): sum = number
-        case .failure(let refusal): return .refused(refusal)
+        case .failure(let rejection): return .rejected(rejection)
         }
         revision = revision.next
         var text = String(sum)
@@ -209,9 +214,9 @@ extension Keyspace {
     }
 
     /// Returns the value that an increment would produce.
-    func sum(of key: UnsafeRawBufferPointer, _ by: Int64) -> Result<Int64, Refusal> {
+    func sum(of key: UnsafeRawBufferPointer, _ by: Int64) -> Result<Int64, Rejection> {
         var number: Int64 = 0
-        if let record = unsafe current.find(Place(key))?.takeUnretainedValue() {
+        if let record = unsafe current.find(SearchKey(key))?.takeUnretainedValue() {
             guard let value = unsafe parseInteger(record.value) else { return .failure(.notAnInteger) }
             number = value
         }
@@ -225,8 +230,8 @@ extension Keyspace {
         let digits = unsafe text.dropFirst(isNegative ? 1 : 0)
         guard unsafe !digits.isEmpty else { return nil }
         var number: Int64 = 0
-        for place in unsafe digits.indices {
-            let character = unsafe digits[place]
+        for index in unsafe digits.indices {
+            let character = unsafe digits[index]
             guard case 48...57 = character else { return nil }
             let digit = Int64(character - 48)
             let (tenfold, overflow) = number.multipliedReportingOverflow(by: 10)
@@ -240,18 +245,19 @@ extension Keyspace {
     /// Writes are applied in key order, so that the events of a revision are sorted.
     private mutating func batch(_ puts: [PutView], createOnly: Bool) -> Outcome {
         var order = unsafe puts.indices.sorted { a, b in
-            let order = unsafe Place.compare(puts[a].key, puts[b].key)
+            let order = unsafe SearchKey.compare(puts[a].key, puts[b].key)
             return order == 0 ? a < b : order < 0
         }
         if isPlanted(.appliesInHashOrder) { order = Array(Set(order)) }
         let next = revision.next
         var results = unsafe [BatchResult](repeating: .put(next), count: puts.count)
         var isChanged = false
-        for (place, index) in order.enumerated() {
+        for (position, index) in order.enumerated() {
             let put = unsafe puts[index]
             let isRepeatedLater =
-                unsafe place + 1 < order.count && Place.compare(puts[order[place + 1]].key, put.key) == 0
-            if createOnly, unsafe current.find(Place(put.key)) != nil {
+                unsafe position + 1 < order.count
+                && SearchKey.compare(puts[order[position + 1]].key, put.key) == 0
+            if createOnly, unsafe current.find(SearchKey(put.key)) != nil {
                 results[index] = .exists
                 if isPlanted(.stopsBatchHalfway) { break }
             } else if createOnly || !isRepeatedLater {
@@ -266,17 +272,17 @@ extension Keyspace {
 
     private mutating func compact(_ target: Revision) -> Outcome {
         guard target > compactRevision else {
-            return .refused(.compacted(compact: compactRevision, current: revision))
+            return .rejected(.compacted(compact: compactRevision, current: revision))
         }
-        guard target <= revision else { return .refused(.futureRevision(current: revision)) }
+        guard target <= revision else { return .rejected(.futureRevision(current: revision)) }
         compactRevision = target
         return .compacted(target)
     }
 
     // MARK: Single-key changes
 
-    func refusal(of condition: Guard, for key: UnsafeRawBufferPointer) -> Refusal? {
-        let record = unsafe current.find(Place(key))?.takeUnretainedValue()
+    func rejection(of condition: Precondition, for key: UnsafeRawBufferPointer) -> Rejection? {
+        let record = unsafe current.find(SearchKey(key))?.takeUnretainedValue()
         let holds =
             switch condition {
             case .revision(let revision): record?.modRevision == revision
@@ -298,8 +304,8 @@ extension Keyspace {
         key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer, type: UnsafeRawBufferPointer? = nil,
         lease: UnsafeRawBufferPointer? = nil
     ) -> Written {
-        let spot = unsafe current.spot(at: Place(key))
-        let old = unsafe current.element(at: spot)
+        let slot = unsafe current.position(at: SearchKey(key))
+        let old = unsafe current.element(at: slot)
         var (createRevision, version) = (revision, UInt64(1))
         var oldLease: UnsafeRawBufferPointer?
         logicalBytes += value.count
@@ -309,21 +315,21 @@ extension Keyspace {
                 version = old.version + 1
                 logicalBytes -= old.valueCount
                 if old.leaseCount > 0 { unsafe oldLease = unsafe old.lease }
-                keep(old)
+                countAsHistory(old)
             }
         } else {
             logicalBytes += key.count
         }
         if !quotas.isEmpty {
             let before = unsafe old?._withUnsafeGuaranteedRef { $0.keyCount + $0.valueCount } ?? 0
-            unsafe noteGrowth(of: key, by: key.count + value.count - before)
+            unsafe recordGrowth(of: key, by: key.count + value.count - before)
         }
         let record = unsafe Record.make(
             key: key, value: value, createRevision: createRevision, modRevision: revision,
             version: version, lease: lease, type: type)
-        unsafe current.put(record, at: spot)
+        unsafe current.put(record, at: slot)
         if unsafe oldLease != nil || lease != nil { unsafe moveKey(key, from: oldLease, to: lease) }
-        unsafe remember(written: record, over: old)
+        unsafe recordChange(written: record, over: old)
         return unsafe Written(createRevision: createRevision, version: version, old: old)
     }
 
@@ -339,12 +345,12 @@ extension Keyspace {
 
     /// Deletes an existing key at ``revision``, which the caller has already incremented.
     mutating func erase(_ key: UnsafeRawBufferPointer) -> Unmanaged<Record> {
-        let old = unsafe current.removeExisting(at: Place(key))
+        let old = unsafe current.removeExisting(at: SearchKey(key))
         unsafe old._withUnsafeGuaranteedRef { old in
             retire(old)
             if old.leaseCount > 0 { unsafe detach(key, fromLease: old.lease) }
         }
-        unsafe remember(deleted: old, mark: Record.tombstone(key: key, modRevision: revision))
+        unsafe recordChange(deleted: old, tombstone: Record.tombstone(key: key, modRevision: revision))
         return unsafe old
     }
 
@@ -353,14 +359,14 @@ extension Keyspace {
     mutating func retire(_ old: Record, causeCount: Int = 0) {
         let size = old.keyCount + old.valueCount
         logicalBytes -= size
-        if !quotas.isEmpty { unsafe noteGrowth(of: old.key, by: -size) }
-        keep(old)
+        if !quotas.isEmpty { unsafe recordGrowth(of: old.key, by: -size) }
+        countAsHistory(old)
         historyBytes += Record.overhead + old.keyCount + causeCount
         historyCount += 1
     }
 
     /// Adds a superseded version to the history totals.
-    mutating func keep(_ record: Record) {
+    mutating func countAsHistory(_ record: Record) {
         historyBytes += record.cost
         historyCount += 1
     }

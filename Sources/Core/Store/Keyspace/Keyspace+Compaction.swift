@@ -19,7 +19,7 @@ extension Keyspace {
     }
 
     private mutating func oldestEvent() -> Event? {
-        if events.count == 0 { putIntoHistory(1) }
+        if events.count == 0 { drainBacklog(1) }
         return events.first
     }
 
@@ -34,7 +34,7 @@ extension Keyspace {
     /// or the history has a backlog.
     public var middleOfHistory: Revision? {
         guard isHistoryComplete else { return nil }
-        let first = events.firstPlace(after: compactRevision)
+        let first = events.firstIndex(after: compactRevision)
         guard first < events.count else { return nil }
         return events[first + (events.count - first) / 2].revision
     }
@@ -53,18 +53,18 @@ extension Keyspace {
     /// and, for a deletion, its tombstone.
     mutating func free(_ event: Event) {
         if let old = unsafe event.superseded {
-            unsafe old._withUnsafeGuaranteedRef { if !$0.isTombstone { forget($0) } }
+            unsafe old._withUnsafeGuaranteedRef { if !$0.isTombstone { subtractFromHistory($0) } }
         }
         if event.isDelete {
-            let mark = unsafe event.record.takeUnretainedValue()
-            forget(mark)
+            let tombstone = unsafe event.record.takeUnretainedValue()
+            subtractFromHistory(tombstone)
             // If the key was written again, that later event owns the tombstone.
-            let newest = unsafe deleted.find(Place(mark.key))?.takeUnretainedValue()
-            if newest === mark { unsafe deleted.removeExisting(at: Place(mark.key)).release() }
+            let newest = unsafe deleted.find(SearchKey(tombstone.key))?.takeUnretainedValue()
+            if newest === tombstone { unsafe deleted.removeExisting(at: SearchKey(tombstone.key)).release() }
         }
     }
 
-    private mutating func forget(_ record: Record) {
+    private mutating func subtractFromHistory(_ record: Record) {
         historyBytes -= record.cost
         historyCount -= 1
     }

@@ -39,14 +39,14 @@ extension Keyspace {
     public func differences(
         in range: KeyRange, from: Revision, to: Revision, limit: Int = .max, after cursor: [UInt8]? = nil
     ) -> Result<DifferencePage, ReadError> {
-        guard viewer != nil else {
+        guard authorizedReader != nil else {
             return differences(in: range, from: from, to: to, limit: limit, after: cursor, fromChanges: nil)
         }
-        var (items, more, whole): ([Difference], Bool, Keyspace) = ([], false, self)
-        whole.viewer = nil
+        var (items, more, unrestricted): ([Difference], Bool, Keyspace) = ([], false, self)
+        unrestricted.authorizedReader = nil
         if let error = readError(at: to) ?? readError(at: from) { return .failure(error) }
-        for part in shownParts(of: range.continued(after: cursor, descending: false)) where !more {
-            let page = whole.differences(in: part, from: from, to: to, limit: limit - items.count)
+        for part in readableParts(of: range.continued(after: cursor, descending: false)) where !more {
+            let page = unrestricted.differences(in: part, from: from, to: to, limit: limit - items.count)
             guard case .success(let page) = page else { return page }
             items += page.items
             more = page.more
@@ -60,15 +60,15 @@ extension Keyspace {
         fromChanges: Bool?
     ) -> Result<DifferencePage, ReadError> {
         if let error = readError(at: to) ?? readError(at: from) { return .failure(error) }
-        if let completed {
-            return completed.differences(
+        if let withCompleteHistory {
+            return withCompleteHistory.differences(
                 in: range, from: from, to: to, limit: limit, after: cursor, fromChanges: fromChanges)
         }
         let range = range.continued(after: cursor, descending: false)
         guard from < to, !range.isEmpty else { return .success(DifferencePage(items: [], more: false)) }
         var items: [Difference] = []
         var more = false
-        func take(_ head: Record) -> Bool {
+        func collect(_ head: Record) -> Bool {
             guard let difference = difference(of: head, from: from, to: to) else { return true }
             guard items.count < limit else {
                 more = true
@@ -77,13 +77,13 @@ extension Keyspace {
             items.append(difference)
             return true
         }
-        let span = events.firstPlace(after: from)..<events.firstPlace(after: to)
+        let span = events.firstIndex(after: from)..<events.firstIndex(after: to)
         withExtendedLifetime(self) {
             if fromChanges ?? isShort(span.count, range, limit: limit) {
-                for head in heads(span, in: range) where !take(head) { break }
+                for head in heads(span, in: range) where !collect(head) { break }
             } else {
-                unsafe range.withPlaces { start, end in
-                    unsafe scanHeads(from: start, to: end, descending: false, take)
+                unsafe range.withSearchKeys { start, end in
+                    unsafe scanHeads(from: start, to: end, descending: false, collect)
                 }
             }
         }
@@ -103,21 +103,23 @@ extension Keyspace {
     /// Returns, in key order, the last version that the events in `span` wrote for each key of a range.
     private func heads(_ span: Range<Int>, in range: KeyRange) -> [Record] {
         var found: [Record] = []
-        unsafe range.withPlaces { start, end in
-            for place in span {
-                let record = unsafe events[place].record.takeUnretainedValue()
-                guard unsafe Place.compare(Place(record.key), start) >= 0 else { continue }
-                if let end = unsafe end, unsafe Place.compare(Place(record.key), end) >= 0 { continue }
+        unsafe range.withSearchKeys { start, end in
+            for index in span {
+                let record = unsafe events[index].record.takeUnretainedValue()
+                guard unsafe SearchKey.compare(SearchKey(record.key), start) >= 0 else { continue }
+                if let end = unsafe end, unsafe SearchKey.compare(SearchKey(record.key), end) >= 0 {
+                    continue
+                }
                 found.append(record)
             }
         }
         found.sort { a, b in
-            let order = unsafe Place.compare(a.key, b.key)
+            let order = unsafe SearchKey.compare(a.key, b.key)
             return order == 0 ? a.modRevision > b.modRevision : order < 0
         }
         var heads: [Record] = []
         for record in found {
-            if let last = heads.last, unsafe Place.compare(last.key, record.key) == 0 { continue }
+            if let last = heads.last, unsafe SearchKey.compare(last.key, record.key) == 0 { continue }
             heads.append(record)
         }
         return heads

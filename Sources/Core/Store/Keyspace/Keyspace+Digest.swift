@@ -16,10 +16,10 @@ struct WordHash: Sendable, Equatable {
 
     mutating func add(_ bytes: UnsafeRawBufferPointer) {
         add(UInt64(bytes.count))
-        var place = 0
-        while place < bytes.count {
-            unsafe add(Place.prefix(of: bytes, skipping: place))
-            place += 8
+        var index = 0
+        while index < bytes.count {
+            unsafe add(SearchKey.prefix(of: bytes, skipping: index))
+            index += 8
         }
     }
 
@@ -38,7 +38,7 @@ extension Keyspace {
     /// A checksum of the whole replicated state. It is equal on all replicas at the same ``appliedIndex``,
     /// even after restoring a checkpoint. Computing it reads every record.
     public var digest: UInt64 {
-        if let completed { return completed.digest }
+        if let withCompleteHistory { return withCompleteHistory.digest }
         var hash = WordHash()
         let numbers = [
             appliedIndex.rawValue, appliedTerm.rawValue, revision.rawValue, compactRevision.rawValue,
@@ -46,28 +46,28 @@ extension Keyspace {
             UInt64(events.count), UInt64(logicalBytes), UInt64(historyBytes),
         ]
         for number in numbers { hash.add(number) }
-        let start = unsafe Place(UnsafeRawBufferPointer(start: nil, count: 0))
+        let start = unsafe SearchKey(UnsafeRawBufferPointer(start: nil, count: 0))
         let firstWithHistory = firstRevisionWithHistory
         var changed: [Record] = []
-        unsafe current.scan(from: start, to: nil, lines: usualLines) { record in
+        unsafe current.scan(from: start, to: nil, lines: averageCacheLines) { record in
             hash.add(record)
             if record.modRevision >= firstWithHistory { changed.append(record) }
             return true
         }
-        var walk = HistoryWalk(changed)
+        var walk = HistoryIterator(changed)
         walk.next(self) { record in
             hash.add(record)
             return true
         }
-        for place in 0..<events.count {
-            let event = events[place]
+        for index in 0..<events.count {
+            let event = events[index]
             hash.add(event.revision.rawValue)
             hash.add(UInt64(bitPattern: event.time.milliseconds))
             unsafe event.record._withUnsafeGuaranteedRef { unsafe hash.add($0.key) }
         }
         hash.add(requests.checksum.value)
         hash.add(UInt64(requests.count))
-        hash.add(UInt64(bitPattern: requests.forgottenUpTo.milliseconds))
+        hash.add(UInt64(bitPattern: requests.evictedUpTo.milliseconds))
         hash.add(coordination.lastNumber)
         unsafe coordination.rows.scan(from: start, to: nil) { record in
             hash.add(record)

@@ -31,11 +31,11 @@ extension Keyspace {
         of key: [UInt8], after cursor: Revision? = nil, upTo last: Revision = Revision(UInt64.max - 1),
         limit: Int = .max, descending: Bool = false
     ) -> HistoryPage {
-        if let completed {
-            return completed.history(
+        if let withCompleteHistory {
+            return withCompleteHistory.history(
                 of: key, after: cursor, upTo: last, limit: limit, descending: descending)
         }
-        guard shows(key), let head = unsafe key.withUnsafeBytes({ unsafe newest($0) }) else {
+        guard isReadable(key), let head = unsafe key.withUnsafeBytes({ unsafe newest($0) }) else {
             return HistoryPage(changes: [], more: false)
         }
         let inForce = events.version(of: head, notAfter: compactRevision)
@@ -55,11 +55,11 @@ extension Keyspace {
     /// Calls `body` for each change after `revision`, ordered by revision and key, until it returns false.
     public func changes(since revision: Revision, _ body: (Change) -> Bool) -> Result<Void, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
-        if let completed { return completed.changes(since: revision, body) }
-        for place in events.firstPlace(after: revision)..<events.count {
-            let event = events[place]
+        if let withCompleteHistory { return withCompleteHistory.changes(since: revision, body) }
+        for index in events.firstIndex(after: revision)..<events.count {
+            let event = events[index]
             let row = unsafe Row(event.record)
-            if viewer != nil, !shows(row.key) { continue }
+            if authorizedReader != nil, !isReadable(row.key) { continue }
             let change = Change(revision: event.revision, time: event.time, row: row)
             guard body(change) else { break }
         }

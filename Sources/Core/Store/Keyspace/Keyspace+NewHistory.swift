@@ -9,17 +9,17 @@ extension Keyspace {
     /// and are unchanged. A key whose lease has ended is not restored.
     ///
     /// Returns false, and changes nothing, if the history does not reach back that far.
-    public mutating func returnKeys(to time: WallTime) -> Bool {
+    public mutating func revertKeys(to time: WallTime) -> Bool {
         guard let past = revision(notAfter: time),
             case .success(let page) = differences(in: .all, from: past, to: revision)
         else { return false }
         let last = revision
         revision = revision.next
-        var returned: [Row] = []
+        var reverted: [Row] = []
         for difference in page.items {
             if let old = difference.old, old.lease.map({ lease($0) != nil }) ?? true {
                 write(old)
-                returned.append(old)
+                reverted.append(old)
             } else if difference.new != nil {
                 unsafe difference.key.withUnsafeBytes { _ = unsafe erase($0) }
             }
@@ -28,7 +28,7 @@ extension Keyspace {
         // revisions.
         revision = last
         dropHistory()
-        for row in returned { unsafe current.insert(row.record) }
+        for row in reverted { unsafe current.insert(row.record) }
         return true
     }
 
@@ -64,13 +64,13 @@ extension Keyspace {
     private mutating func dropOldClusterState() {
         dropHistory()
         if isPlanted(.newClusterKeepsMembers) { return }
-        forgetMembers()
+        clearMembers()
     }
 
     /// The revision at which this history began if it was restored, and otherwise zero. Lower revisions
     /// belong to other histories, in which a key may have had any value.
     public var firstRevision: Revision {
-        history.origin == nil ? .zero : coordination.only(.firstRevision, or: Revision.zero) ?? .zero
+        history.origin == nil ? .zero : coordination.singleton(.firstRevision, or: Revision.zero) ?? .zero
     }
 
     mutating func setHistory(_ stamp: HistoryStamp) {

@@ -24,12 +24,12 @@ extension Keyspace {
     /// Like ``get(_:at:)``, but without copying.
     public func row(_ key: [UInt8], at revision: Revision? = nil) -> Result<Row?, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
-        guard shows(key) else { return .success(nil) }
+        guard isReadable(key) else { return .success(nil) }
         return unsafe key.withUnsafeBytes { key in
             guard let revision, revision < self.revision else {
-                return unsafe .success(current.find(Place(key)).map { unsafe Row($0) })
+                return unsafe .success(current.find(SearchKey(key)).map { unsafe Row($0) })
             }
-            if let completed { return unsafe completed.row([UInt8](key), at: revision) }
+            if let withCompleteHistory { return unsafe withCompleteHistory.row([UInt8](key), at: revision) }
             let record = unsafe newest(key).flatMap { version(of: $0, at: revision) }
             return .success(record.map { Row($0) })
         }
@@ -66,21 +66,21 @@ extension Keyspace {
     ) -> Result<Void, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
         let range = range.continued(after: cursor, descending: descending)
-        if let revision, revision < self.revision, let completed {
-            return completed.forEach(in: range, at: revision, descending: descending, body)
+        if let revision, revision < self.revision, let withCompleteHistory {
+            return withCompleteHistory.forEach(in: range, at: revision, descending: descending, body)
         }
-        var goesOn = true
-        func take(_ record: Record) -> Bool {
-            goesOn = body(Row(record))
-            return goesOn
+        var shouldContinue = true
+        func visit(_ record: Record) -> Bool {
+            shouldContinue = body(Row(record))
+            return shouldContinue
         }
-        for part in shownParts(of: range, descending: descending) where goesOn {
-            unsafe part.withPlaces { start, end in
+        for part in readableParts(of: range, descending: descending) where shouldContinue {
+            unsafe part.withSearchKeys { start, end in
                 if let revision, revision < self.revision {
-                    unsafe scanPast(from: start, to: end, at: revision, descending: descending, take)
+                    unsafe scanPast(from: start, to: end, at: revision, descending: descending, visit)
                 } else {
-                    let lines = withValues ? usualLines : Prefetch.fewLines
-                    unsafe current.scan(from: start, to: end, descending: descending, lines: lines, take)
+                    let lines = withValues ? averageCacheLines : Prefetch.minLines
+                    unsafe current.scan(from: start, to: end, descending: descending, lines: lines, visit)
                 }
             }
         }
@@ -91,11 +91,11 @@ extension Keyspace {
     /// to 64 keys.
     public func countKeys(in range: KeyRange, at revision: Revision? = nil) -> Result<Int, ReadError> {
         if let error = readError(at: revision) { return .failure(error) }
-        if let revision, revision < self.revision, let completed {
-            return completed.countKeys(in: range, at: revision)
+        if let revision, revision < self.revision, let withCompleteHistory {
+            return withCompleteHistory.countKeys(in: range, at: revision)
         }
-        let counts = shownParts(of: range).map { part in
-            unsafe part.withPlaces { start, end in
+        let counts = readableParts(of: range).map { part in
+            unsafe part.withSearchKeys { start, end in
                 guard let revision, revision < self.revision else {
                     return unsafe current.count(from: start, to: end)
                 }
@@ -111,7 +111,7 @@ extension Keyspace {
     }
 
     /// The average number of cache lines per record.
-    var usualLines: Int { Prefetch.lines(Record.headCount + logicalBytes / max(1, count)) }
+    var averageCacheLines: Int { Prefetch.lines(Record.headerSize + logicalBytes / max(1, count)) }
 
     /// Returns the reason that a revision cannot be read, or nil if it can.
     public func readError(at revision: Revision?) -> ReadError? {
@@ -123,9 +123,9 @@ extension Keyspace {
 
     /// Returns a key's newest version, or its tombstone if that is still in the history.
     func newest(_ key: UnsafeRawBufferPointer) -> Record? {
-        if let record = unsafe current.find(Place(key)) { return unsafe record.takeUnretainedValue() }
+        if let record = unsafe current.find(SearchKey(key)) { return unsafe record.takeUnretainedValue() }
         guard deleted.count > 0 else { return nil }
-        return unsafe deleted.find(Place(key))?.takeUnretainedValue()
+        return unsafe deleted.find(SearchKey(key))?.takeUnretainedValue()
     }
 
     /// Returns the version of a key at a revision, or nil if it did not exist then. `head` is the newest
@@ -137,7 +137,8 @@ extension Keyspace {
 
     /// Scans a range as it was at an earlier revision, including keys that have since been deleted.
     private func scanPast(
-        from start: Place, to end: Place?, at revision: Revision, descending: Bool, _ body: (Record) -> Bool
+        from start: SearchKey, to end: SearchKey?, at revision: Revision, descending: Bool,
+        _ body: (Record) -> Bool
     ) {
         unsafe scanHeads(from: start, to: end, descending: descending) { head in
             version(of: head, at: revision).map(body) ?? true
@@ -145,7 +146,7 @@ extension Keyspace {
     }
 
     /// Scans the current versions and the tombstones, merged in key order.
-    func scanHeads(from start: Place, to end: Place?, descending: Bool, _ body: (Record) -> Bool) {
+    func scanHeads(from start: SearchKey, to end: SearchKey?, descending: Bool, _ body: (Record) -> Bool) {
         withExtendedLifetime(self) {
             var present = unsafe SortedMap<ByKey>.Cursor(current)
             var absent = unsafe SortedMap<ByKey>.Cursor(deleted)
@@ -156,23 +157,23 @@ extension Keyspace {
                 unsafe present.seek(atOrAfter: start)
                 unsafe absent.seek(atOrAfter: start)
             }
-            func isInside(_ place: Place) -> Bool {
-                if descending { return unsafe Place.compare(place, start) >= 0 }
-                return unsafe end.map { unsafe Place.compare(place, $0) < 0 } ?? true
+            func isInside(_ key: SearchKey) -> Bool {
+                if descending { return unsafe SearchKey.compare(key, start) >= 0 }
+                return unsafe end.map { unsafe SearchKey.compare(key, $0) < 0 } ?? true
             }
             while true {
-                let a = unsafe present.place.flatMap { unsafe isInside($0) ? $0 : nil }
-                let b = unsafe absent.place.flatMap { unsafe isInside($0) ? $0 : nil }
+                let a = unsafe present.searchKey.flatMap { unsafe isInside($0) ? $0 : nil }
+                let b = unsafe absent.searchKey.flatMap { unsafe isInside($0) ? $0 : nil }
                 let isPresentNext: Bool
                 switch unsafe (a, b) {
                 case (nil, nil): return
                 case (_?, nil): isPresentNext = true
                 case (nil, _?): isPresentNext = false
-                case (let a?, let b?): isPresentNext = unsafe (Place.compare(a, b) < 0) != descending
+                case (let a?, let b?): isPresentNext = unsafe (SearchKey.compare(a, b) < 0) != descending
                 }
                 let head = unsafe isPresentNext ? present.element! : absent.element!
-                let goesOn = unsafe head._withUnsafeGuaranteedRef { body($0) }
-                guard goesOn else { return }
+                let shouldContinue = unsafe head._withUnsafeGuaranteedRef { body($0) }
+                guard shouldContinue else { return }
                 if isPresentNext {
                     if descending { unsafe present.previous() } else { unsafe present.next() }
                 } else {
@@ -195,10 +196,10 @@ extension KeyRange {
     }
 
     /// Calls `body` with the bounds as borrowed search keys.
-    func withPlaces<Result>(_ body: (Place, Place?) -> Result) -> Result {
+    func withSearchKeys<Result>(_ body: (SearchKey, SearchKey?) -> Result) -> Result {
         unsafe start.withUnsafeBytes { start in
-            guard let end else { return unsafe body(Place(start), nil) }
-            return unsafe end.withUnsafeBytes { unsafe body(Place(start), Place($0)) }
+            guard let end else { return unsafe body(SearchKey(start), nil) }
+            return unsafe end.withUnsafeBytes { unsafe body(SearchKey(start), SearchKey($0)) }
         }
     }
 }

@@ -5,7 +5,7 @@ public import Primitives
 
 extension EventLog {
     /// Returns the index of the first event later than `time`.
-    func firstPlace(after time: WallTime) -> Int {
+    func firstIndex(after time: WallTime) -> Int {
         var (low, high) = (0, count)
         while low < high {
             let middle = (low + high) / 2
@@ -23,9 +23,9 @@ extension Keyspace {
     /// revision.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
-        if let completed { return completed.oldestTime }
-        let place = events.firstPlace(after: compactRevision.previous)
-        return place < events.count ? events[place].time : lastTime
+        if let withCompleteHistory { return withCompleteHistory.oldestTime }
+        let index = events.firstIndex(after: compactRevision.previous)
+        return index < events.count ? events[index].time : lastTime
     }
 
     /// Returns the last revision committed at or before `instant`, or nil if it was compacted.
@@ -34,18 +34,18 @@ extension Keyspace {
     /// that was never compacted, it returns revision 1, the empty store. It uses a binary search.
     public func revision(notAfter instant: WallTime) -> Revision? {
         if let oldest = oldestTime, instant < oldest { return nil }
-        if let completed { return completed.revision(notAfter: instant) }
-        let place = events.firstPlace(after: instant)
-        if place == events.count { return revision }
-        return place == 0 ? Revision(1) : max(events[place - 1].revision, compactRevision)
+        if let withCompleteHistory { return withCompleteHistory.revision(notAfter: instant) }
+        let index = events.firstIndex(after: instant)
+        if index == events.count { return revision }
+        return index == 0 ? Revision(1) : max(events[index - 1].revision, compactRevision)
     }
 
     /// Returns the commit time of a revision. Nil for the empty store's revision and for compacted ones.
     public func time(of revision: Revision) -> WallTime? {
         guard revision > .zero else { return nil }
-        if let completed { return completed.time(of: revision) }
-        let place = events.firstPlace(after: revision.previous)
-        guard place < events.count, events[place].revision == revision else { return nil }
-        return events[place].time
+        if let withCompleteHistory { return withCompleteHistory.time(of: revision) }
+        let index = events.firstIndex(after: revision.previous)
+        guard index < events.count, events[index].revision == revision else { return nil }
+        return events[index].time
     }
 }

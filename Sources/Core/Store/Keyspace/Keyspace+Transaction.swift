@@ -4,7 +4,7 @@ import Primitives
 // and only then change the state.
 
 /// The steps that the conditions selected, in order.
-private struct Choice {
+private struct SelectedSteps {
     /// The shape of a transaction's results.
     indirect enum Result {
         case step(Int)
@@ -13,7 +13,7 @@ private struct Choice {
 
     var steps: [Transaction.Step] = []
     /// The path of each step through the nested transactions, outermost first.
-    var places: [[Int]] = []
+    var paths: [[Int]] = []
 }
 
 extension Keyspace {
@@ -21,20 +21,20 @@ extension Keyspace {
     /// a read-only transaction.
     public func evaluate(_ transaction: Transaction) -> Outcome {
         var scratch = self
-        if let viewer = scratch.viewer.take() {
-            do throws(AccessRefusal) {
-                try demand(transaction, of: viewer.judge)
-            } catch { return .refused(.access(error)) }
+        if let viewer = scratch.authorizedReader.take() {
+            do throws(AccessRejection) {
+                try require(transaction, of: viewer.authorizer)
+            } catch { return .rejected(.access(error)) }
         }
-        return scratch.carryOut(transaction)
+        return scratch.apply(transaction)
     }
 
-    mutating func carryOut(_ transaction: Transaction) -> Outcome {
-        if let key = transaction.overlap { return .refused(.transaction(.overlap(key: key))) }
-        var choice = Choice()
-        let root = choose(transaction, at: [], &choice)
+    mutating func apply(_ transaction: Transaction) -> Outcome {
+        if let key = transaction.overlap { return .rejected(.transaction(.overlap(key: key))) }
+        var choice = SelectedSteps()
+        let root = selectSteps(transaction, at: [], &choice)
         guard case .transaction(let succeeded, let failed, let nodes) = root else {
-            return .refused(.malformedCommand)
+            return .rejected(.malformedCommand)
         }
         if isPlanted(.carriesOutBothBranches), succeeded {
             let taken = choice.steps.compactMap(\.written)
@@ -43,26 +43,28 @@ extension Keyspace {
             }
         }
         if !succeeded, transaction.otherwise == nil {
-            return .refused(.transaction(.conditionsFailed(failed)))
+            return .rejected(.transaction(.conditionsFailed(failed)))
         }
-        for (step, place) in zip(choice.steps, choice.places) {
-            if isPlanted(.refusesHalfway), refusal(of: step) != nil {
+        for (step, index) in zip(choice.steps, choice.paths) {
+            if isPlanted(.refusesHalfway), rejection(of: step) != nil {
                 var done: [TransactionOutcome.Result?] = Array(repeating: nil, count: choice.steps.count)
-                write(Array(choice.steps.prefix { refusal(of: $0) == nil }), into: &done)
+                write(Array(choice.steps.prefix { rejection(of: $0) == nil }), into: &done)
             }
-            if let refusal = refusal(of: step) { return .refused(.transaction(.step(at: place, refusal))) }
+            if let rejection = rejection(of: step) {
+                return .rejected(.transaction(.step(at: index, rejection)))
+            }
         }
-        if !quotas.isEmpty, let refusal = overdraft(of: choice.steps) { return .refused(refusal) }
-        if let (place, refusal) = queueRefusal(of: choice.steps) {
-            return .refused(.transaction(.step(at: choice.places[place], refusal)))
+        if !quotas.isEmpty, let rejection = quotaRejection(of: choice.steps) { return .rejected(rejection) }
+        if let (index, rejection) = queueRejection(of: choice.steps) {
+            return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
         }
         var results = [TransactionOutcome.Result?](repeating: nil, count: choice.steps.count)
         // Resolve and create leases before the reads, so that they see the final lease ids.
         let before = coordination
-        let steps = settleLeases(of: choice.steps)
+        let steps = resolveLeases(of: choice.steps)
         guard read(steps, into: &results) else {
             coordination = before
-            return .refused(.transaction(.tooMuchRead))
+            return .rejected(.transaction(.readLimitExceeded))
         }
         write(steps, into: &results)
         return .transaction(
@@ -73,7 +75,8 @@ extension Keyspace {
 
     // MARK: - Conditions
 
-    private func choose(_ transaction: Transaction, at place: [Int], _ choice: inout Choice) -> Choice.Result
+    private func selectSteps(_ transaction: Transaction, at path: [Int], _ choice: inout SelectedSteps)
+        -> SelectedSteps.Result
     {
         let failed = transaction.conditions.indices.compactMap { index -> FailedCondition? in
             if isPlanted(.ignoresFailedConditions) { return nil }
@@ -81,16 +84,16 @@ extension Keyspace {
             return failure(of: transaction.conditions[index], at: index)
         }
         let branch = failed.isEmpty ? transaction.then : transaction.otherwise ?? []
-        var nodes: [Choice.Result] = []
+        var nodes: [SelectedSteps.Result] = []
         for (index, step) in branch.enumerated() {
             if case .transaction(let nested) = step {
                 var state = self
                 if isPlanted(.nestedConditionsSeeWrites) { state = after(choice.steps) }
-                nodes.append(state.choose(nested, at: place + [index], &choice))
+                nodes.append(state.selectSteps(nested, at: path + [index], &choice))
             } else {
                 nodes.append(.step(choice.steps.count))
                 choice.steps.append(step)
-                choice.places.append(place + [index])
+                choice.paths.append(path + [index])
             }
         }
         return .transaction(succeeded: failed.isEmpty, failed, nodes)
@@ -104,11 +107,11 @@ extension Keyspace {
             return FailedCondition(index: index, found: UInt64(count), revision: nil)
         }
         switch condition {
-        case .held(let fence, let isWanted):
-            if isHeld(fence.seat, token: fence.token) == isWanted { return nil }
-            return FailedCondition(index: index, found: currentToken(of: fence.seat), revision: nil)
-        case .leaseExists(let id, let isWanted):
-            return (lease(id) != nil) == isWanted
+        case .held(let fence, let expected):
+            if isHeld(fence.lock, token: fence.token) == expected { return nil }
+            return FailedCondition(index: index, found: currentToken(of: fence.lock), revision: nil)
+        case .leaseExists(let id, let expected):
+            return (lease(id) != nil) == expected
                 ? nil : FailedCondition(index: index, found: nil, revision: nil)
         default: break
         }
@@ -130,10 +133,10 @@ extension Keyspace {
         case .version(_, let comparison, let number):
             found = row?.version ?? 0
             holds = comparison.holds(found ?? 0, number)
-        case .lease(_, let id, let isWanted):
+        case .lease(_, let id, let expected):
             lease = row?.lease
             // Compare bytes: canonically equivalent Unicode ids are different leases.
-            holds = (lease ?? "").utf8.elementsEqual(id.utf8) == isWanted
+            holds = (lease ?? "").utf8.elementsEqual(id.utf8) == expected
         case .count, .leaseExists, .held: holds = true
         }
         return holds
@@ -147,15 +150,15 @@ extension Keyspace {
         var state = self
         var isChanged = false
         for step in steps where step.written != nil {
-            _ = state.carryOut(step, base: revision, &isChanged)
+            _ = state.apply(step, base: revision, &isChanged)
         }
         return state
     }
 
     // MARK: - Steps
 
-    private func refusal(of step: Transaction.Step) -> StepRefusal? {
-        if case .leasedPut(_, _, _, let lease) = step { return refusal(of: lease) }
+    private func rejection(of step: Transaction.Step) -> StepRejection? {
+        if case .leasedPut(_, _, _, let lease) = step { return rejection(of: lease) }
         guard case .increment(let key, let by) = step else { return nil }
         switch unsafe key.withUnsafeBytes({ unsafe sum(of: $0, by) }) {
         case .success: return nil
@@ -172,25 +175,25 @@ extension Keyspace {
         var isChanged = false
         var needsCopy = steps.contains { step in
             if step.written != nil { hasWritten = true }
-            return hasWritten && step.written == nil && !step.isAboutQueue
+            return hasWritten && step.written == nil && !step.isQueueStep
         }
         if isPlanted(.readsMissOwnWrites) { needsCopy = false }
-        var left = Transaction.readBytes
-        for place in steps.indices {
-            switch steps[place] {
+        var remaining = Transaction.maxReadBytes
+        for index in steps.indices {
+            switch steps[index] {
             case .get(let key):
                 guard case .success(let item) = scratch.get(key) else { return false }
-                if let item { left -= item.key.count + item.valueCount }
-                results[place] = .item(item)
+                if let item { remaining -= item.key.count + item.valueCount }
+                results[index] = .item(item)
             case .list(let range, let limit):
                 guard case .success(let page) = scratch.range(range, limit: limit) else { return false }
-                left -= page.rows.reduce(0) { $0 + $1.key.count + $1.valueCount }
-                if left >= 0 { results[place] = .items(page.items, more: page.more) }
+                remaining -= page.rows.reduce(0) { $0 + $1.key.count + $1.valueCount }
+                if remaining >= 0 { results[index] = .items(page.items, more: page.more) }
             case .enqueue, .acknowledge: break
             default:
-                if needsCopy { _ = scratch.carryOut(steps[place], base: revision, &isChanged) }
+                if needsCopy { _ = scratch.apply(steps[index], base: revision, &isChanged) }
             }
-            if left < 0 { return false }
+            if remaining < 0 { return false }
         }
         return true
     }
@@ -201,28 +204,28 @@ extension Keyspace {
     ) {
         let base = revision
         var isChanged = false
-        let writes = steps.indices.compactMap { place in steps[place].written.map { (place, $0.start) } }
-        for (place, _) in writes.sorted(by: { $0.1.lexicographicallyPrecedes($1.1) }) {
-            if isPlanted(.losesLastStep), writes.count > 1, place == writes[writes.count - 1].0 {
+        let writes = steps.indices.compactMap { index in steps[index].written.map { (index, $0.start) } }
+        for (index, _) in writes.sorted(by: { $0.1.lexicographicallyPrecedes($1.1) }) {
+            if isPlanted(.losesLastStep), writes.count > 1, index == writes[writes.count - 1].0 {
                 var lost = self
-                results[place] = .wrote(lost.carryOut(steps[place], base: base, &isChanged))
+                results[index] = .wrote(lost.apply(steps[index], base: base, &isChanged))
                 continue
             }
             var base = base
             if isPlanted(.splitsTransaction) { base = revision }
-            results[place] = .wrote(carryOut(steps[place], base: base, &isChanged))
+            results[index] = .wrote(apply(steps[index], base: base, &isChanged))
         }
-        carryOutQueues(steps, into: &results)
+        applyQueueSteps(steps, into: &results)
         // Deletions that changed nothing must report the same revision as the other writes.
-        for place in steps.indices {
-            guard case .wrote(.deleted(0, _, _)) = results[place] else { continue }
-            results[place] = .wrote(.deleted(count: 0, revision: revision, previous: nil))
+        for index in steps.indices {
+            guard case .wrote(.deleted(0, _, _)) = results[index] else { continue }
+            results[index] = .wrote(.deleted(count: 0, revision: revision, previous: nil))
         }
     }
 
     /// Applies a write as if it were the only one after revision `base`. Afterwards the revision is
     /// `base.next` if this or an earlier write changed anything.
-    private mutating func carryOut(
+    private mutating func apply(
         _ step: Transaction.Step, base: Revision, _ isChanged: inout Bool
     ) -> Outcome {
         revision = base
@@ -262,10 +265,10 @@ extension Keyspace {
     }
 
     private static func result(
-        _ node: Choice.Result, _ results: [TransactionOutcome.Result?]
+        _ node: SelectedSteps.Result, _ results: [TransactionOutcome.Result?]
     ) -> TransactionOutcome.Result? {
         switch node {
-        case .step(let place): return results[place]
+        case .step(let index): return results[index]
         case .transaction(let succeeded, let failed, let nodes):
             return .transaction(
                 TransactionOutcome(

@@ -36,14 +36,14 @@ public struct Keyspace: Sendable {
     /// The users, roles and tokens.
     public internal(set) var access = Access()
     /// A cache of the principals of recent commands. It is not part of the replicated state.
-    var recentPrincipals: [KnownPrincipal?] = []
+    var recentPrincipals: [ResolvedPrincipal?] = []
     /// The user whose coordination command is being applied, from ``FormatLevel/owners`` on. It is not part
     /// of the replicated state, and nil between commands.
-    var sender: KnownPrincipal?
+    var sender: ResolvedPrincipal?
     /// The storage quotas by key prefix.
     var quotas: [Quota] = []
     /// The principal on whose behalf this copy is read, or nil if all keys are visible.
-    var viewer: Viewer?
+    var authorizedReader: AuthorizedReader?
 
     /// The current version of each key.
     var current: SortedMap<ByKey>
@@ -53,7 +53,7 @@ public struct Keyspace: Sendable {
     /// versions that they superseded.
     var events = EventLog()
     /// The changes that have not yet been added to `deleted` and `events`.
-    var backlog = Backlog()
+    var backlog = HistoryBacklog()
 
     /// The results of recent requests.
     var requests = RequestLog()
@@ -75,8 +75,8 @@ public struct Keyspace: Sendable {
     }
 
     /// Removes and returns the pending coordination notifications.
-    public mutating func takeNews() -> [Coordination.News] {
-        coordination.news.isEmpty ? [] : coordination.takeNews()
+    public mutating func takeNotifications() -> [Coordination.Notification] {
+        coordination.notifications.isEmpty ? [] : coordination.takeNotifications()
     }
 
     /// The number of keys.

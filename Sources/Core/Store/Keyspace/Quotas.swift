@@ -8,7 +8,7 @@ public struct Quota: Sendable, Equatable {
     /// The key prefix.
     public package(set) var prefix = "" { didSet { start = Array(prefix.utf8) } }
     /// The limit in bytes.
-    public package(set) var most = 0
+    public package(set) var maxBytes = 0
     /// The current usage in bytes. It is computed from the keys and not stored.
     public internal(set) var used = 0
     fileprivate var start: [UInt8] = []
@@ -17,17 +17,17 @@ public struct Quota: Sendable, Equatable {
     public init() {}
 
     /// Compares bytes: canonically equivalent Unicode strings are different prefixes.
-    fileprivate func isFor(_ prefix: String) -> Bool { start.elementsEqual(prefix.utf8) }
+    fileprivate func hasExactPrefix(_ prefix: String) -> Bool { start.elementsEqual(prefix.utf8) }
 
     fileprivate func covers(_ key: UnsafeRawBufferPointer) -> Bool {
         unsafe key.count >= start.count && key.prefix(start.count).elementsEqual(start)
     }
 }
 
-extension Quota: Fielded {
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("prefix", &prefix, .name.needed)
-        try f("max_bytes", &most, .number(0...1 << 50).needed, "the storage limit in bytes")
+extension Quota: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("prefix", &prefix, .name.required)
+        try f("max_bytes", &maxBytes, .number(0...1 << 50).required, "the storage limit in bytes")
     }
 }
 
@@ -38,22 +38,22 @@ extension Limits {
 
 /// Sets the quota of a prefix.
 package struct PutQuota: AccessAction, AuthorizedAction {
-    package static let code = ActionCode(53, 11), needsRoom = true
+    package static let code = ActionCode(53, 11), consumesSpace = true
     package var quota = Quota()
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try quota.fields(&f) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try quota.fields(&f) }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        guard state.access.isFounded else { throw .access(.notFounded) }
-        let place = state.quotas.firstIndex { $0.isFor(quota.prefix) }
-        guard place != nil || state.quotas.count < Limits.quotas else {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        guard state.access.isBootstrapped else { throw .access(.notBootstrapped) }
+        let index = state.quotas.firstIndex { $0.hasExactPrefix(quota.prefix) }
+        guard index != nil || state.quotas.count < Limits.quotas else {
             throw .access(.tooMany(Limits.quotas))
         }
-        guard state.hasRoom else { throw .coordination(.full) }
-        if let place {
-            state.quotas[place].most = quota.most
+        guard state.hasCapacity else { throw .coordination(.full) }
+        if let index {
+            state.quotas[index].maxBytes = quota.maxBytes
         } else {
             var new = quota
             new.used = state.bytes(under: quota.prefix)
@@ -62,7 +62,7 @@ package struct PutQuota: AccessAction, AuthorizedAction {
             state.quotas.insert(new, at: next ?? state.quotas.count)
         }
         state.coordination.set(RowKey(.quota, quota.prefix), quota)
-        return AccessChange { ($0.name, $0.isNew) = (quota.prefix, place == nil) }
+        return AccessChange { ($0.name, $0.isNew) = (quota.prefix, index == nil) }
     }
 }
 
@@ -71,13 +71,13 @@ package struct DeleteQuota: AccessAction, AuthorizedAction {
     package static let code = ActionCode(53, 12)
     package var prefix = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("prefix", &prefix) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("prefix", &prefix) }
 
-    package var permission: Need { Need(.admin, .auth) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AccessChange {
-        if state.quotas.contains(where: { $0.isFor(prefix) }) {
-            state.quotas.removeAll { $0.isFor(prefix) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
+        if state.quotas.contains(where: { $0.hasExactPrefix(prefix) }) {
+            state.quotas.removeAll { $0.hasExactPrefix(prefix) }
             state.coordination.remove(RowKey(.quota, prefix))
         }
         return AccessChange { $0.name = prefix }
@@ -89,28 +89,28 @@ package struct DeleteQuota: AccessAction, AuthorizedAction {
 extension Keyspace {
     /// Returns quotas with their usage in prefix order, starting after `cursor`.
     package func quotas(after cursor: String?, limit: Int) -> [Quota] {
-        let rows: [Quota] = coordination.things(.quota, after: cursor, limit: limit)
-        return rows.compactMap { row in quotas.first { $0.isFor(row.prefix) } }
+        let rows: [Quota] = coordination.resources(.quota, after: cursor, limit: limit)
+        return rows.compactMap { row in quotas.first { $0.hasExactPrefix(row.prefix) } }
     }
 
     /// Loads the quotas from a checkpoint's rows and computes their usage. Returns false if the rows are
     /// malformed.
     mutating func recountQuotas() -> Bool {
-        var (found, isSound): ([Quota], Bool) = ([], true)
+        var (found, isValid): ([Quota], Bool) = ([], true)
         coordination.forEach(RowKey(.quota)) { key, bytes in
             var reader = ByteReader(bytes)
             guard let quota = try? Quota(reading: &reader), (try? reader.expectEnd()) != nil,
                 key == RowKey(.quota, quota.prefix), found.count < Limits.quotas
             else {
-                isSound = false
+                isValid = false
                 return false
             }
             found.append(quota)
             return true
         }
         quotas = found
-        for place in quotas.indices { quotas[place].used = bytes(under: quotas[place].prefix) }
-        return isSound
+        for index in quotas.indices { quotas[index].used = bytes(under: quotas[index].prefix) }
+        return isValid
     }
 
     /// Returns the total size of the keys with this prefix and their values.
@@ -124,8 +124,8 @@ extension Keyspace {
     }
 
     /// Adds `bytes`, which may be negative, to the usage of all quotas that cover the key.
-    mutating func noteGrowth(of key: UnsafeRawBufferPointer, by bytes: Int) {
-        for place in quotas.indices where unsafe quotas[place].covers(key) { quotas[place].used += bytes }
+    mutating func recordGrowth(of key: UnsafeRawBufferPointer, by bytes: Int) {
+        for index in quotas.indices where unsafe quotas[index].covers(key) { quotas[index].used += bytes }
     }
 }
 
@@ -138,9 +138,9 @@ extension Keyspace {
 
         /// Returns the rejection if a quota would be exceeded. Writes that do not increase the usage are
         /// always allowed.
-        func refusal(_ quotas: [Quota]) -> Refusal? {
-            for (quota, added) in zip(quotas, added) where added > 0 && quota.used + added > quota.most {
-                return .access(.overQuota(prefix: quota.prefix, most: quota.most, used: quota.used))
+        func rejection(_ quotas: [Quota]) -> Rejection? {
+            for (quota, added) in zip(quotas, added) where added > 0 && quota.used + added > quota.maxBytes {
+                return .access(.overQuota(prefix: quota.prefix, maximum: quota.maxBytes, used: quota.used))
             }
             return nil
         }
@@ -148,41 +148,41 @@ extension Keyspace {
 
     /// Adds the growth from giving a key a value of `count` bytes, or from deleting it if `count` is nil.
     private func add(_ key: UnsafeRawBufferPointer, _ count: Int?, to growth: inout Growth) {
-        for place in quotas.indices where unsafe quotas[place].covers(key) {
-            let old = unsafe current.find(Place(key))?._withUnsafeGuaranteedRef {
+        for index in quotas.indices where unsafe quotas[index].covers(key) {
+            let old = unsafe current.find(SearchKey(key))?._withUnsafeGuaranteedRef {
                 $0.valueCount + $0.keyCount
             }
-            growth.added[place] += (count.map { $0 + key.count } ?? 0) - (old ?? 0)
+            growth.added[index] += (count.map { $0 + key.count } ?? 0) - (old ?? 0)
         }
     }
 
     /// Returns the rejection if an operation would exceed a quota. Nil if it would not, or if its
     /// precondition fails. Transactions are checked after their steps are selected.
-    func overdraft(of operation: borrowing OperationView) -> Refusal? {
+    func quotaRejection(of operation: borrowing OperationView) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         switch unsafe operation {
         case .put(let put, let condition, _):
-            if let condition, unsafe refusal(of: condition, for: put.key) != nil { return nil }
+            if let condition, unsafe rejection(of: condition, for: put.key) != nil { return nil }
             unsafe add(put.key, put.value.count, to: &growth)
         case .leasedPut(let put, let condition, _, _):
-            if let condition, unsafe refusal(of: condition, for: put.key) != nil { return nil }
+            if let condition, unsafe rejection(of: condition, for: put.key) != nil { return nil }
             unsafe add(put.key, put.value.count, to: &growth)
         case .increment(let key, let by):
             guard case .success(let sum) = unsafe sum(of: key, by) else { return nil }
             unsafe add(key, "\(sum)".utf8.count, to: &growth)
         case .batch(let puts, let createOnly):
-            for place in unsafe puts.indices {
-                if createOnly, unsafe current.find(Place(puts[place].key)) != nil { continue }
-                unsafe add(puts[place].key, puts[place].value.count, to: &growth)
+            for index in unsafe puts.indices {
+                if createOnly, unsafe current.find(SearchKey(puts[index].key)) != nil { continue }
+                unsafe add(puts[index].key, puts[index].value.count, to: &growth)
             }
         default: return nil
         }
-        return growth.refusal(quotas)
+        return growth.rejection(quotas)
     }
 
     /// Returns the rejection if a transaction's selected steps would exceed a quota. No two steps change the
     /// same key.
-    func overdraft(of steps: [Transaction.Step]) -> Refusal? {
+    func quotaRejection(of steps: [Transaction.Step]) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         for step in steps {
             switch step {
@@ -199,6 +199,6 @@ extension Keyspace {
             case .deleteRange, .get, .list, .transaction, .enqueue, .acknowledge: break
             }
         }
-        return growth.refusal(quotas)
+        return growth.rejection(quotas)
     }
 }

@@ -4,18 +4,18 @@
 package import Primitives
 
 /// A command on the replicated state. It is encoded in the log as its code followed by its fields.
-package protocol Action: Fielded {
-    associatedtype Given: ActionResult
+package protocol Action: FieldCodable {
+    associatedtype Output: ActionResult
     static var code: ActionCode { get }
     /// Whether the action adds to the stored data. If so, a node that is out of space rejects it before
     /// proposing it.
-    static var needsRoom: Bool { get }
+    static var consumesSpace: Bool { get }
     /// Whether the action can end leases, and therefore delete many keys.
     static var endsLeases: Bool { get }
     /// The format level that the cluster must have agreed on before the action is proposed.
-    static var leastLevel: FormatLevel { get }
+    static var minLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
-    func needs(in state: Keyspace, by judge: Judge) -> [Need]?
+    func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
     /// Whether it can grow the state although it is accepted when memory is full.
     func usesReserve(in state: Keyspace) -> Bool
     /// An estimate of the bytes that it adds to the state.
@@ -23,21 +23,21 @@ package protocol Action: Fielded {
     /// The existing lease that the action attaches something to. The caller must be allowed to use it.
     var attachedLease: String? { get }
     /// Applies the action. If it throws, it must not have changed the state.
-    func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> Given
+    func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> Output
     /// The empty result of an action that supports long polling. The action is retried whenever the row
     /// ``waitsFor`` changes.
-    static var nothing: Given? { get }
+    static var emptyOutput: Output? { get }
     var waitsFor: RowKey? { get }
 }
 
 extension Action {
-    package static var needsRoom: Bool { false }
+    package static var consumesSpace: Bool { false }
     package static var endsLeases: Bool { false }
-    package static var leastLevel: FormatLevel { .first }
+    package static var minLevel: FormatLevel { .first }
     package func usesReserve(in _: Keyspace) -> Bool { false }
     package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
     package var attachedLease: String? { nil }
-    package static var nothing: Given? { nil }
+    package static var emptyOutput: Output? { nil }
     package var waitsFor: RowKey? { nil }
 }
 
@@ -45,15 +45,17 @@ extension Action {
 package protocol AuthorizedAction: Action {
     /// The permission for the action's own resource. An action that touches further resources, or whose
     /// resource depends on the state, also implements ``Action/needs(in:by:)`` in terms of this.
-    var permission: Need { get }
+    var permission: RequiredPermission { get }
 }
 
 extension AuthorizedAction {
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { [permission] }
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        [permission]
+    }
 }
 
 /// The result of an action.
-package protocol ActionResult: Coded, Equatable {
+package protocol ActionResult: BinaryCodable, Equatable {
     /// A code without a number is shared by several cases, whose encodings begin with their own number.
     static var code: ActionCode { get }
     /// Whether a resource was created.
@@ -158,16 +160,16 @@ enum ActionTable {
     static let results = Dictionary(all.map { result(of: $0) }) { first, _ in first }
 
     private static func result<A: Action>(of _: A.Type) -> (ActionCode, any ActionResult.Type) {
-        (A.Given.code, A.Given.self)
+        (A.Output.code, A.Output.self)
     }
 }
 
 extension Keyspace {
-    mutating func carryOut(_ action: some Action, for request: RequestID) -> Outcome {
+    mutating func apply(_ action: some Action, for request: RequestID) -> Outcome {
         do {
-            return .done(try action.carryOut(in: &self, for: request))
+            return .done(try action.apply(in: &self, for: request))
         } catch {
-            return .refused(error)
+            return .rejected(error)
         }
     }
 }
@@ -177,7 +179,7 @@ extension Outcome {
     package static func done(_ result: any ActionResult) -> Outcome { .coordinated(result.outcome) }
 
     /// Returns the action's result if it has this type.
-    package func given<Result: ActionResult>(_: Result.Type = Result.self) -> Result? {
+    package func output<Result: ActionResult>(_: Result.Type = Result.self) -> Result? {
         guard case .coordinated(let outcome) = self else { return nil }
         return outcome.result as? Result
     }
@@ -189,7 +191,7 @@ extension CoordinationOutcome {
         switch self {
         case .done(let result): result.value
         case .lease(let result): result
-        case .seat(let result): result
+        case .lock(let result): result
         case .task(let result): result
         case .job(let result): result
         case .participant(let result): result

@@ -3,11 +3,11 @@
 package import Primitives
 
 extension FieldValue where Self: FixedWidthInteger {
-    package static var shape: Shape { .number }
-    package var shown: Shown { .number(Int64(clamping: self)) }
+    package static var fieldType: FieldType { .number }
+    package var apiValue: APIValue { .number(Int64(clamping: self)) }
 
-    package init?(_ shown: Shown) {
-        guard case .number(let number) = shown else { return nil }
+    package init?(_ apiValue: APIValue) {
+        guard case .number(let number) = apiValue else { return nil }
         self.init(exactly: number)
     }
 }
@@ -42,10 +42,10 @@ extension Int64: FieldValue {
 }
 
 extension Bool: FieldValue {
-    package static var shape: Shape { .flag }
-    package var shown: Shown { .flag(self) }
-    package init?(_ shown: Shown) {
-        guard case .flag(let flag) = shown else { return nil }
+    package static var fieldType: FieldType { .flag }
+    package var apiValue: APIValue { .flag(self) }
+    package init?(_ apiValue: APIValue) {
+        guard case .flag(let flag) = apiValue else { return nil }
         self = flag
     }
     package func encode(into writer: inout ByteWriter) { writer.bool(self) }
@@ -53,17 +53,17 @@ extension Bool: FieldValue {
 }
 
 extension String: FieldValue {
-    package static var shape: Shape { .text }
-    package var shown: Shown { .text(self) }
-    package init?(_ shown: Shown) {
-        guard case .text(let text) = shown else { return nil }
+    package static var fieldType: FieldType { .text }
+    package var apiValue: APIValue { .text(self) }
+    package init?(_ apiValue: APIValue) {
+        guard case .text(let text) = apiValue else { return nil }
         self = text
     }
     package func encode(into writer: inout ByteWriter) { writer.string(self) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self = try reader.string() }
 }
 
-extension Array: Coded where Element: Coded {
+extension Array: BinaryCodable where Element: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         if Element.self == UInt8.self, let bytes = self as? [UInt8] { return writer.sized(bytes) }
         writer.varint(UInt64(count))
@@ -81,15 +81,15 @@ extension Array: Coded where Element: Coded {
 }
 
 extension Array: FieldValue where Element == UInt8 {
-    package static var shape: Shape { .bytes }
-    package var shown: Shown { .bytes(self) }
-    package init?(_ shown: Shown) {
-        guard case .bytes(let bytes) = shown else { return nil }
+    package static var fieldType: FieldType { .bytes }
+    package var apiValue: APIValue { .bytes(self) }
+    package init?(_ apiValue: APIValue) {
+        guard case .bytes(let bytes) = apiValue else { return nil }
         self = bytes
     }
 }
 
-extension Optional: Coded where Wrapped: Coded {
+extension Optional: BinaryCodable where Wrapped: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.bool(self != nil)
         self?.encode(into: &writer)
@@ -100,41 +100,41 @@ extension Optional: Coded where Wrapped: Coded {
 }
 
 extension Optional: FieldValue where Wrapped: FieldValue {
-    package static var shape: Shape { Wrapped.shape }
-    package static var words: [String] { Wrapped.words }
-    package var shown: Shown { self?.shown ?? .nothing }
-    package init?(_ shown: Shown) {
-        guard shown != .nothing else {
+    package static var fieldType: FieldType { Wrapped.fieldType }
+    package static var allowedValues: [String] { Wrapped.allowedValues }
+    package var apiValue: APIValue { self?.apiValue ?? .null }
+    package init?(_ apiValue: APIValue) {
+        guard apiValue != .null else {
             self = .none
             return
         }
-        guard let value = Wrapped(shown) else { return nil }
+        guard let value = Wrapped(apiValue) else { return nil }
         self = .some(value)
     }
 }
 
 extension Revision: FieldValue {
-    package static var shape: Shape { .number }
-    package var shown: Shown { .number(Int64(clamping: rawValue)) }
-    package init?(_ shown: Shown) {
-        guard let number = UInt64(shown) else { return nil }
+    package static var fieldType: FieldType { .number }
+    package var apiValue: APIValue { .number(Int64(clamping: rawValue)) }
+    package init?(_ apiValue: APIValue) {
+        guard let number = UInt64(apiValue) else { return nil }
         self.init(number)
     }
 }
 
-extension Term: Coded {}
-extension LogIndex: Coded {}
+extension Term: BinaryCodable {}
+extension LogIndex: BinaryCodable {}
 
-extension Coded where Self: Counter {
+extension BinaryCodable where Self: Counter {
     package func encode(into writer: inout ByteWriter) { writer.counter(self) }
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self = try reader.counter() }
 }
 
 extension WallTime: FieldValue {
-    package static var shape: Shape { .time }
-    package var shown: Shown { .time(self) }
-    package init?(_ shown: Shown) {
-        guard case .time(let time) = shown else { return nil }
+    package static var fieldType: FieldType { .time }
+    package var apiValue: APIValue { .time(self) }
+    package init?(_ apiValue: APIValue) {
+        guard case .time(let time) = apiValue else { return nil }
         self = time
     }
     package func encode(into writer: inout ByteWriter) { writer.signed(milliseconds) }
@@ -143,7 +143,7 @@ extension WallTime: FieldValue {
     }
 }
 
-extension RequestID: Coded {
+extension RequestID: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.fixed(high)
         writer.fixed(low)
@@ -159,27 +159,27 @@ package protocol TextValue: FieldValue, CustomStringConvertible {
 }
 
 extension TextValue {
-    package static var shape: Shape { .text }
-    package var shown: Shown { .text(description) }
-    package init?(_ shown: Shown) {
-        guard case .text(let text) = shown else { return nil }
+    package static var fieldType: FieldType { .text }
+    package var apiValue: APIValue { .text(description) }
+    package init?(_ apiValue: APIValue) {
+        guard case .text(let text) = apiValue else { return nil }
         self.init(text)
     }
 }
 
 /// An enum that is a string in the API. The raw values are part of the binary encoding and must never be
 /// reused.
-package protocol WordValue: FieldValue, CaseIterable, RawRepresentable where RawValue == UInt8 {
+package protocol StringEnumValue: FieldValue, CaseIterable, RawRepresentable where RawValue == UInt8 {
     var word: String { get }
 }
 
-extension WordValue {
-    package static var shape: Shape { .text }
-    package static var words: [String] { allCases.map(\.word) }
+extension StringEnumValue {
+    package static var fieldType: FieldType { .text }
+    package static var allowedValues: [String] { allCases.map(\.word) }
     package var word: String { "\(self)" }
-    package var shown: Shown { .text(word) }
-    package init?(_ shown: Shown) {
-        guard let choice = Self.allCases.first(where: { $0.shown == shown }) else { return nil }
+    package var apiValue: APIValue { .text(word) }
+    package init?(_ apiValue: APIValue) {
+        guard let choice = Self.allCases.first(where: { $0.apiValue == apiValue }) else { return nil }
         self = choice
     }
     package func encode(into writer: inout ByteWriter) { writer.byte(rawValue) }
@@ -193,34 +193,34 @@ extension WordValue {
 
 extension ByteWriter {
     /// Writes an enum case's tag followed by its associated values.
-    mutating func form<each Value: Coded>(_ number: UInt8, _ values: repeat each Value) {
+    mutating func tagged<each Value: BinaryCodable>(_ number: UInt8, _ values: repeat each Value) {
         byte(number)
         repeat (each values).encode(into: &self)
     }
 
     /// Writes values in sequence.
-    mutating func values<each Value: Coded>(_ values: repeat each Value) {
+    mutating func values<each Value: BinaryCodable>(_ values: repeat each Value) {
         repeat (each values).encode(into: &self)
     }
 }
 
 extension ByteReader {
     /// Reads the next value of the inferred type.
-    mutating func next<Value: Coded>() throws(ByteReaderError) -> Value { try Value(reading: &self) }
+    mutating func next<Value: BinaryCodable>() throws(ByteReaderError) -> Value { try Value(reading: &self) }
 }
 
 extension ByteReader {
     /// Reads and validates a resource name.
     mutating func name() throws(ByteReaderError) -> String {
         let name = try string()
-        guard Limits.isName(name) else { throw .malformed }
+        guard Limits.isValidName(name) else { throw .malformed }
         return name
     }
 
     /// Reads a duration within the limits for queues and barriers.
-    mutating func milliseconds(from least: Int64) throws(ByteReaderError) -> Int64 {
+    mutating func milliseconds(from minimum: Int64) throws(ByteReaderError) -> Int64 {
         let milliseconds = try signed()
-        guard least...Limits.queueMilliseconds ~= milliseconds else { throw .malformed }
+        guard minimum...Limits.queueMilliseconds ~= milliseconds else { throw .malformed }
         return milliseconds
     }
 }

@@ -5,7 +5,7 @@ package import Primitives
 /// Replicas must evict the same records at the same log index, so no replica uses its own memory limit. The
 /// leader derives this budget from the smallest limit among the members and commits it. Until then only the
 /// fixed bounds in ``Limits`` apply. Sizes are bytes and include the overhead of rows.
-package struct CacheBudget: Fielded, Equatable {
+package struct CacheBudget: FieldCodable, Equatable {
     /// The memory limit that the budget was derived from, or zero if no budget has been committed.
     package var memoryLimit = 0
     /// Whether a member is out of memory: the caches don't grow, and schedules add no tasks.
@@ -41,7 +41,7 @@ package struct CacheBudget: Fielded, Equatable {
         return budget
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("memory_limit", &memoryLimit)
         try f("memory_full", &isMemoryFull)
         try f("idempotency_records", &idempotencyRecords)
@@ -60,19 +60,19 @@ extension CacheBudget: ActionResult {
 /// Timers continue the eviction of finished tasks and jobs. For idempotency records, the leader repeats the
 /// action while ``Coordination/hasExcessOutcomes`` is true.
 package struct SetCacheBudget: Action {
-    package static let code = ActionCode(115, 1), leastLevel = FormatLevel.cacheBudget
+    package static let code = ActionCode(115, 1), minLevel = FormatLevel.cacheBudget
     package var budget = CacheBudget()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try budget.fields(&f)
         try f.check(budget.isSet, "memory_limit", "must be positive")
     }
 
     /// No HTTP route creates this action. Only the leader proposes it.
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? { nil }
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? { nil }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> CacheBudget {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> CacheBudget {
         state.coordination.adopt(budget)
         return budget
     }
@@ -85,7 +85,7 @@ extension Coordination {
         set(RowKey(.cacheBudget), new)
         if hasFewerKeys { shrinkEvictedKeys() }
         evictOutcomes(steps: 4 * Limits.sweepCount)
-        if taskCounts.finished > 0 { forgetTasks() }
-        if jobCounts.finished > 0 { forgetJobs() }
+        if taskCounts.finished > 0 { pruneFinishedTasks() }
+        if jobCounts.finished > 0 { pruneFinishedJobs() }
     }
 }

@@ -45,7 +45,7 @@ extension Coordination {
         return stride(from: 0, through: entries.count - EvictedKeys.entryBytes, by: EvictedKeys.entryBytes)
             .contains {
                 EvictedKeys.word(at: $0, in: entries) == hash
-                    && EvictedKeys.word(at: $0 + 8, in: entries) > outcomes.forgetUpTo
+                    && EvictedKeys.word(at: $0 + 8, in: entries) > outcomes.expiredUpTo
             }
     }
 

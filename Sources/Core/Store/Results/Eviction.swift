@@ -18,7 +18,7 @@ extension Coordination {
     mutating func evictOutcomes(steps: Int) {
         for _ in 0..<steps {
             guard outcomes.count > 0 else { return }
-            if outcomes.oldest <= outcomes.forgetUpTo {
+            if outcomes.oldest <= outcomes.expiredUpTo {
                 removeOutcome(outcomes.oldest)
             } else if hasExcessOutcomes, outcomes.largeCount > 1,
                 outcomes.largeBytes > budget.idempotencyRecords / 2,
@@ -50,7 +50,7 @@ extension Coordination {
     /// Returns the key of the row that was removed.
     @discardableResult private mutating func removeOutcome(_ number: UInt64) -> RowKey? {
         guard let row = dequeueOutcome(number) else { return nil }
-        forgetOutcome(row)
+        deleteOutcomeRow(row)
         return row
     }
 
@@ -73,10 +73,10 @@ extension Coordination {
     private mutating func requeueIfWaiting(_ number: UInt64) -> Bool {
         guard budget.isSet, outcomes.waiting > 0, outcomes.waiting * 2 <= outcomes.count,
             let row = bytes(RowKey(.outcomeAge, number)).map({ RowKey(bytes: $0) }), row.kind == .outcome,
-            value(row, as: OnceRow.self)?.outcome?.isWaiting == true
+            value(row, as: IdempotencyRecord.self)?.outcome?.isWaiting == true
         else { return false }
         _ = dequeueOutcome(number)
-        remember(row)
+        trackExpiry(row)
         return true
     }
 }

@@ -62,7 +62,8 @@ struct RowFootprint: Sendable, Equatable {
             .workerClaim, .schedule, .dueSchedule, .kindDedupe:
             return .tasks
         case .job, .jobPart, .partPayload, .returnedPart, .soleClaim, .finishedJob: return .jobs
-        case .queue, .queueBatch, .message, .messageBody, .readyMessage, .messageID, .dedupeOrder, .handout:
+        case .queue, .queueBatch, .message, .messageBody, .readyMessage, .messageID, .dedupeOrder,
+            .inFlightMessage:
             return .queues
         case .loggedMessage, .loggedInbox: return .loggedMessages
         default: return .other

@@ -5,23 +5,23 @@ package import Primitives
 //   kind (1 put, 2 deleted, 3 incremented, 4 batch, 5 compacted, 6 transaction, 7 coordinated, 8 rejected),
 //   then its fields
 
-extension Outcome: Coded {
+extension Outcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .put(let put):
-            writer.form(1, put.revision, put.createRevision, put.version, put.previous, put.lease)
-        case .deleted(let count, let revision, let previous): writer.form(2, count, revision, previous)
-        case .incremented(let value, let revision, let version): writer.form(3, value, revision, version)
+            writer.tagged(1, put.revision, put.createRevision, put.version, put.previous, put.lease)
+        case .deleted(let count, let revision, let previous): writer.tagged(2, count, revision, previous)
+        case .incremented(let value, let revision, let version): writer.tagged(3, value, revision, version)
         case .batch(let results, let revision):
             writer.byte(4)
             writer.counter(revision)
             writer.list(results) { result, writer in
                 if case .put(let revision) = result { writer.counter(revision) } else { writer.varint(0) }
             }
-        case .compacted(let revision): writer.form(5, revision)
-        case .transaction(let outcome, let revision): writer.form(6, revision, outcome)
-        case .coordinated(let outcome): writer.form(7, outcome)
-        case .refused(let refusal): writer.form(8, refusal)
+        case .compacted(let revision): writer.tagged(5, revision)
+        case .transaction(let outcome, let revision): writer.tagged(6, revision, outcome)
+        case .coordinated(let outcome): writer.tagged(7, outcome)
+        case .rejected(let rejection): writer.tagged(8, rejection)
         case .replayed(let outcome, _): outcome.encode(into: &writer)
         }
     }
@@ -55,7 +55,7 @@ extension Outcome: Coded {
             let revision: Revision = try reader.counter()
             self = .transaction(try TransactionOutcome(reading: &reader), revision: revision)
         case 7: self = .coordinated(try CoordinationOutcome(reading: &reader))
-        case 8: self = .refused(try Refusal(reading: &reader))
+        case 8: self = .rejected(try Rejection(reading: &reader))
         default: throw .malformed
         }
     }
@@ -75,7 +75,7 @@ extension ByteWriter {
     }
 }
 
-extension Item: Coded {
+extension Item: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.values(key, value, createRevision, modRevision, version, lease)
     }
@@ -88,16 +88,16 @@ extension Item: Coded {
     }
 }
 
-extension TransactionOutcome: Coded {
+extension TransactionOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.bool(succeeded)
         writer.list(failed) { $0.encode(into: &$1) }
         writer.list(results) { result, writer in
             switch result {
-            case .wrote(let outcome): writer.form(1, outcome)
-            case .item(let item): writer.form(2, item)
-            case .items(let items, let more): writer.form(3, more, items)
-            case .transaction(let nested): writer.form(4, nested)
+            case .wrote(let outcome): writer.tagged(1, outcome)
+            case .item(let item): writer.tagged(2, item)
+            case .items(let items, let more): writer.tagged(3, more, items)
+            case .transaction(let nested): writer.tagged(4, nested)
             }
         }
     }
@@ -124,7 +124,7 @@ extension TransactionOutcome: Coded {
     }
 }
 
-extension FailedCondition: Coded {
+extension FailedCondition: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.values(index, found, revision, lease)
     }
@@ -137,7 +137,7 @@ extension FailedCondition: Coded {
     }
 }
 
-extension Refusal: Coded {
+extension Rejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .preconditionFailed(let current):
@@ -146,14 +146,14 @@ extension Refusal: Coded {
         case .keyNotFound: writer.byte(2)
         case .notAnInteger: writer.byte(3)
         case .overflow: writer.byte(4)
-        case .compacted(let compact, let current): writer.form(5, compact, current)
-        case .futureRevision(let current): writer.form(6, current)
-        case .transaction(let refusal): writer.form(7, refusal)
-        case .coordination(let refusal): writer.form(8, refusal)
+        case .compacted(let compact, let current): writer.tagged(5, compact, current)
+        case .futureRevision(let current): writer.tagged(6, current)
+        case .transaction(let rejection): writer.tagged(7, rejection)
+        case .coordination(let rejection): writer.tagged(8, rejection)
         case .malformedCommand: writer.byte(9)
         case .cancelled: writer.byte(10)
         case .keyReused: writer.byte(11)
-        case .fenceStale(let fence, let current): writer.form(12, fence, current)
+        case .fenceStale(let fence, let current): writer.tagged(12, fence, current)
         }
     }
 
@@ -167,8 +167,8 @@ extension Refusal: Coded {
         case 4: self = .overflow
         case 5: self = .compacted(compact: try reader.counter(), current: try reader.counter())
         case 6: self = .futureRevision(current: try reader.counter())
-        case 7: self = .transaction(try TransactionRefusal(reading: &reader))
-        case 8: self = .coordination(try CoordinationRefusal(reading: &reader))
+        case 7: self = .transaction(try TransactionRejection(reading: &reader))
+        case 8: self = .coordination(try CoordinationRejection(reading: &reader))
         case 9: self = .malformedCommand
         case 10: self = .cancelled
         case 11: self = .keyReused
@@ -180,16 +180,16 @@ extension Refusal: Coded {
     }
 }
 
-extension TransactionRefusal: Coded {
+extension TransactionRejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .conditionsFailed(let failed): writer.form(1, failed)
-        case .overlap(let key): writer.form(2, key)
-        case .step(let place, let refusal):
+        case .conditionsFailed(let failed): writer.tagged(1, failed)
+        case .overlap(let key): writer.tagged(2, key)
+        case .step(let path, let rejection):
             writer.byte(3)
-            writer.list(place) { $1.varint(UInt64($0)) }
-            refusal.encode(into: &writer)
-        case .tooMuchRead: writer.byte(4)
+            writer.list(path) { $1.varint(UInt64($0)) }
+            rejection.encode(into: &writer)
+        case .readLimitExceeded: writer.byte(4)
         }
     }
 
@@ -201,23 +201,23 @@ extension TransactionRefusal: Coded {
             self = .conditionsFailed(failed)
         case 2: self = .overlap(key: [UInt8](try reader.sized()))
         case 3:
-            var place: [Int] = []
-            for _ in 0..<(try reader.count()) { place.append(try reader.count()) }
-            self = .step(at: place, try StepRefusal(reading: &reader))
-        case 4: self = .tooMuchRead
+            var path: [Int] = []
+            for _ in 0..<(try reader.count()) { path.append(try reader.count()) }
+            self = .step(at: path, try StepRejection(reading: &reader))
+        case 4: self = .readLimitExceeded
         default: throw .malformed
         }
     }
 }
 
-extension StepRefusal: Coded {
+extension StepRejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .notAnInteger: writer.byte(0)
         case .overflow: writer.byte(1)
-        case .queue(let refusal): writer.form(2, refusal)
+        case .queue(let rejection): writer.tagged(2, rejection)
         case .full: writer.byte(3)
-        case .leaseNotFound(let id): writer.form(4, id)
+        case .leaseNotFound(let id): writer.tagged(4, id)
         }
     }
 
@@ -225,7 +225,7 @@ extension StepRefusal: Coded {
         switch try reader.byte() {
         case 0: self = .notAnInteger
         case 1: self = .overflow
-        case 2: self = .queue(try QueueRefusal(reading: &reader))
+        case 2: self = .queue(try QueueRejection(reading: &reader))
         case 3: self = .full
         case 4: self = .leaseNotFound(try reader.string())
         default: throw .malformed
@@ -233,17 +233,17 @@ extension StepRefusal: Coded {
     }
 }
 
-extension CoordinationOutcome: Coded {
+extension CoordinationOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .timers(let count): writer.form(1, count)
-        case .abandoned(let held): writer.form(3, held)
-        case .request(let state): writer.form(4, state)
-        case .done, .lease, .seat, .task, .job, .participant:
+        case .timers(let count): writer.tagged(1, count)
+        case .abandoned(let held): writer.tagged(3, held)
+        case .request(let state): writer.tagged(4, state)
+        case .done, .lease, .lock, .task, .job, .participant:
             result.map(AnyResult.init)?.encode(into: &writer)
-        case .announced(let index): writer.form(7, index)
-        case .historyBounds(let bounds): writer.form(50, bounds)
-        case .agreedLevel(let level): writer.form(51, level)
+        case .announced(let index): writer.tagged(7, index)
+        case .historyBounds(let bounds): writer.tagged(50, bounds)
+        case .agreedLevel(let level): writer.tagged(51, level)
         }
     }
 
@@ -261,11 +261,11 @@ extension CoordinationOutcome: Coded {
     }
 }
 
-extension RequestState: Coded {
+extension RequestState: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .known(let record):
-            writer.form(1, record.id, record.index, record.term, record.revision, record.verdict.rawValue)
+            writer.tagged(1, record.id, record.index, record.term, record.revision, record.status.rawValue)
         case .never: writer.byte(2)
         case .expired: writer.byte(3)
         case .unknown: writer.byte(4)
@@ -278,9 +278,9 @@ extension RequestState: Coded {
             let id = try RequestID(reading: &reader)
             let (index, term): (LogIndex, Term) = (try reader.counter(), try reader.counter())
             let revision: Revision = try reader.counter()
-            guard let verdict = Verdict(rawValue: try reader.byte()) else { throw .malformed }
+            guard let status = OutcomeStatus(rawValue: try reader.byte()) else { throw .malformed }
             self = .known(
-                RequestRecord(id: id, index: index, term: term, revision: revision, verdict: verdict))
+                RequestRecord(id: id, index: index, term: term, revision: revision, status: status))
         case 2: self = .never
         case 3: self = .expired
         case 4: self = .unknown
@@ -289,23 +289,23 @@ extension RequestState: Coded {
     }
 }
 
-extension CoordinationRefusal: Coded {
+extension CoordinationRejection: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .leaseNotFound(let id): writer.form(1, id)
-        case .leaseExists(let id): writer.form(2, id)
+        case .leaseNotFound(let id): writer.tagged(1, id)
+        case .leaseExists(let id): writer.tagged(2, id)
         case .full: writer.byte(3)
         case .outcomeEvicted: writer.byte(115)
-        case .queue(let refusal): writer.form(15, refusal)
-        case .barrier(let refusal): writer.form(16, refusal)
-        case .seat(let refusal): writer.form(10, refusal)
-        case .task(let refusal): writer.form(8, refusal)
-        case .job(let refusal): writer.form(13, refusal)
-        case .participant(let refusal): writer.form(11, refusal)
-        case .group(let refusal): writer.form(12, refusal)
-        case .member(let refusal): writer.form(52, refusal)
-        case .access(let refusal): writer.form(53, refusal)
-        case .historyBounds(let minimum, let maximum): writer.form(50, minimum, maximum)
+        case .queue(let rejection): writer.tagged(15, rejection)
+        case .barrier(let rejection): writer.tagged(16, rejection)
+        case .lock(let rejection): writer.tagged(10, rejection)
+        case .task(let rejection): writer.tagged(8, rejection)
+        case .job(let rejection): writer.tagged(13, rejection)
+        case .participant(let rejection): writer.tagged(11, rejection)
+        case .group(let rejection): writer.tagged(12, rejection)
+        case .member(let rejection): writer.tagged(52, rejection)
+        case .access(let rejection): writer.tagged(53, rejection)
+        case .historyBounds(let minimum, let maximum): writer.tagged(50, minimum, maximum)
         }
     }
 
@@ -315,27 +315,27 @@ extension CoordinationRefusal: Coded {
         case 2: self = .leaseExists(try reader.string())
         case 3: self = .full
         case 115: self = .outcomeEvicted
-        case 15: self = .queue(try QueueRefusal(reading: &reader))
-        case 16: self = .barrier(try BarrierRefusal(reading: &reader))
-        case 10: self = .seat(try SeatRefusal(reading: &reader))
-        case 8: self = .task(try TaskRefusal(reading: &reader))
-        case 13: self = .job(try JobRefusal(reading: &reader))
-        case 11: self = .participant(try ParticipantRefusal(reading: &reader))
-        case 12: self = .group(try GroupRefusal(reading: &reader))
-        case 52: self = .member(try MemberRefusal(reading: &reader))
-        case 53: self = .access(try AccessRefusal(reading: &reader))
+        case 15: self = .queue(try QueueRejection(reading: &reader))
+        case 16: self = .barrier(try BarrierRejection(reading: &reader))
+        case 10: self = .lock(try LockRejection(reading: &reader))
+        case 8: self = .task(try TaskRejection(reading: &reader))
+        case 13: self = .job(try JobRejection(reading: &reader))
+        case 11: self = .participant(try ParticipantRejection(reading: &reader))
+        case 12: self = .group(try GroupRejection(reading: &reader))
+        case 52: self = .member(try MembershipRejection(reading: &reader))
+        case 53: self = .access(try AccessRejection(reading: &reader))
         case 50: self = .historyBounds(minimum: try reader.varint(), maximum: try reader.varint())
         default: throw .malformed
         }
     }
 }
 
-extension LeaseOutcome: Coded {
+extension LeaseOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .granted(let lease): writer.form(1, lease)
-        case .renewed(let lease): writer.form(2, lease)
-        case .revoked(let keys, let holds, let revision): writer.form(3, keys, holds, revision)
+        case .granted(let lease): writer.tagged(1, lease)
+        case .renewed(let lease): writer.tagged(2, lease)
+        case .revoked(let keys, let holds, let revision): writer.tagged(3, keys, holds, revision)
         }
     }
 

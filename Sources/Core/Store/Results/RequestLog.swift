@@ -5,7 +5,7 @@ public import Primitives
 
 /// The category of a command's outcome. The raw values are part of the checkpoint format and must never be
 /// reused.
-public enum Verdict: UInt8, Sendable {
+public enum OutcomeStatus: UInt8, Sendable {
     /// The command was applied.
     case applied = 1
     /// The command was applied and created a resource.
@@ -47,59 +47,59 @@ public struct RequestRecord: Sendable, Equatable {
     /// The store's revision after the entry.
     public let revision: Revision
     /// The category of the outcome.
-    public let verdict: Verdict
+    public let status: OutcomeStatus
 }
 
 /// The most recent requests, in log order.
 struct RequestLog: Sendable {
     /// The maximum number of records.
     static let limit = 131_072
-    private static let chunkCount = 1_024
+    private static let chunkSize = 1_024
 
     /// Fixed-size chunks, so that after the keyspace is copied, the next command copies only one of them.
     private var chunks: [[RequestRecord]] = []
     /// The number of records removed from the first chunk.
-    private var gone = 0
+    private var removedCount = 0
     private(set) var count = 0
     /// A checksum of all records that were ever appended.
     private(set) var checksum = WordHash()
     /// The latest request time of any removed record. Requests up to this time may be missing.
-    private(set) var forgottenUpTo = WallTime(milliseconds: 0)
+    private(set) var evictedUpTo = WallTime(milliseconds: 0)
 
     mutating func append(_ record: RequestRecord) {
-        if chunks.last?.count ?? Self.chunkCount == Self.chunkCount {
+        if chunks.last?.count ?? Self.chunkSize == Self.chunkSize {
             chunks.append([])
-            chunks[chunks.count - 1].reserveCapacity(Self.chunkCount)
+            chunks[chunks.count - 1].reserveCapacity(Self.chunkSize)
         }
         chunks[chunks.count - 1].append(record)
         count += 1
         checksum.add(record.id.high ^ record.id.low)
-        checksum.add(record.index.rawValue << 8 | UInt64(record.verdict.rawValue))
+        checksum.add(record.index.rawValue << 8 | UInt64(record.status.rawValue))
         if count > Self.limit { removeFirst() }
     }
 
     private mutating func removeFirst() {
-        forgottenUpTo = max(forgottenUpTo, chunks[0][gone].id.time)
-        gone += 1
+        evictedUpTo = max(evictedUpTo, chunks[0][removedCount].id.time)
+        removedCount += 1
         count -= 1
-        if gone == Self.chunkCount {
+        if removedCount == Self.chunkSize {
             chunks.removeFirst()
-            gone = 0
+            removedCount = 0
         }
     }
 
     /// Returns a request's record, or nil if it is not in the log. Searches from the newest.
     func find(_ id: RequestID) -> RequestRecord? {
-        for (place, chunk) in chunks.enumerated().reversed() {
-            let first = place == 0 ? gone : 0
+        for (position, chunk) in chunks.enumerated().reversed() {
+            let first = position == 0 ? removedCount : 0
             if let record = chunk[first...].last(where: { $0.id == id }) { return record }
         }
         return nil
     }
 
     func forEach(_ body: (RequestRecord) -> Void) {
-        for (place, chunk) in chunks.enumerated() {
-            for record in place == 0 ? chunk[gone...] : chunk[...] { body(record) }
+        for (position, chunk) in chunks.enumerated() {
+            for record in position == 0 ? chunk[removedCount...] : chunk[...] { body(record) }
         }
     }
 }
@@ -115,41 +115,41 @@ extension RequestLog {
     /// Writes the checksum and the time up to which records were removed.
     func encodeHead(into writer: inout ByteWriter) {
         writer.fixed(checksum.value)
-        writer.signed(forgottenUpTo.milliseconds)
+        writer.signed(evictedUpTo.milliseconds)
     }
 
     /// Writes a range of records, delta-encoded.
     func encode(_ range: Range<Int>, into writer: inout ByteWriter) {
-        var place = 0
+        var position = 0
         var last: RequestRecord?
         forEach { record in
-            if range.contains(place) {
+            if range.contains(position) {
                 writer.fixed(record.id.high)
                 writer.fixed(record.id.low)
                 writer.varint(record.index.rawValue - (last?.index.rawValue ?? 0))
                 writer.varint(record.term.rawValue - (last?.term.rawValue ?? 0))
                 writer.varint(record.revision.rawValue - (last?.revision.rawValue ?? 0))
-                writer.byte(record.verdict.rawValue)
+                writer.byte(record.status.rawValue)
                 last = record
             }
-            place += 1
+            position += 1
         }
     }
 
     mutating func readHead(_ reader: inout RawReader) throws(ByteReaderError) {
         let value: UInt64 = try unsafe reader.fixed()
         checksum = WordHash(restoring: value)
-        forgottenUpTo = WallTime(milliseconds: try unsafe reader.signed())
+        evictedUpTo = WallTime(milliseconds: try unsafe reader.signed())
     }
 
     /// Reads the records of one block.
     mutating func read(_ reader: inout RawReader) throws(ByteReaderError) {
-        let whole = checksum
+        let savedChecksum = checksum
         var (index, term, revision): (UInt64, UInt64, UInt64) = (0, 0, 0)
         while unsafe !reader.isAtEnd {
             let id = unsafe RequestID(high: try reader.fixed(), low: try reader.fixed())
             let steps = unsafe (try reader.varint(), try reader.varint(), try reader.varint())
-            guard let verdict = unsafe Verdict(rawValue: try reader.byte()), count < Self.limit,
+            guard let status = unsafe OutcomeStatus(rawValue: try reader.byte()), count < Self.limit,
                 steps.0 < 1 << 62, steps.1 < 1 << 62, steps.2 < 1 << 62, index < 1 << 62,
                 term < 1 << 62, revision < 1 << 62
             else { throw .malformed }
@@ -157,9 +157,9 @@ extension RequestLog {
             append(
                 RequestRecord(
                     id: id, index: LogIndex(index), term: Term(term), revision: Revision(revision),
-                    verdict: verdict))
+                    status: status))
         }
-        checksum = whole
+        checksum = savedChecksum
     }
 }
 
@@ -167,32 +167,32 @@ extension RequestLog {
 
 extension Outcome {
     /// The category of the outcome.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .put(let put): put.created ? .created : .applied
         case .deleted, .incremented, .batch, .compacted, .transaction: .applied
         case .coordinated(let outcome):
             outcome.isWaiting ? .waiting : outcome.isCreation ? .created : .applied
-        case .replayed(let outcome, _): outcome.verdict
-        case .refused(let refusal): refusal.verdict
+        case .replayed(let outcome, _): outcome.status
+        case .rejected(let rejection): rejection.status
         }
     }
 }
 
-extension Refusal {
-    fileprivate var verdict: Verdict {
+extension Rejection {
+    fileprivate var status: OutcomeStatus {
         switch self {
         case .preconditionFailed, .fenceStale: .conditionFailed
         case .keyNotFound: .notFound
         case .notAnInteger, .overflow: .invalid
         case .compacted: .compacted
         case .futureRevision: .future
-        case .transaction(let refusal):
-            switch refusal {
+        case .transaction(let rejection):
+            switch rejection {
             case .conditionsFailed: .conditionFailed
-            case .overlap, .step, .tooMuchRead: .invalid
+            case .overlap, .step, .readLimitExceeded: .invalid
             }
-        case .coordination(let refusal): refusal.verdict
+        case .coordination(let rejection): rejection.status
         case .cancelled: .cancelled
         case .keyReused: .keyReused
         case .malformedCommand: .malformed
@@ -200,22 +200,22 @@ extension Refusal {
     }
 }
 
-extension CoordinationRefusal {
-    fileprivate var verdict: Verdict {
+extension CoordinationRejection {
+    fileprivate var status: OutcomeStatus {
         switch self {
         case .leaseNotFound: .notFound
         case .leaseExists, .outcomeEvicted: .conflict
         case .full: .full
-        case .queue(let refusal): refusal.verdict
-        case .barrier(let refusal): refusal.verdict
-        case .task(let refusal): refusal.verdict
-        case .job(let refusal): refusal.verdict
-        case .participant(let refusal): refusal.verdict
-        case .group(let refusal): refusal.verdict
-        case .member(let refusal): refusal.verdict
-        case .access(let refusal): refusal.verdict
-        case .seat(let refusal):
-            switch refusal {
+        case .queue(let rejection): rejection.status
+        case .barrier(let rejection): rejection.status
+        case .task(let rejection): rejection.status
+        case .job(let rejection): rejection.status
+        case .participant(let rejection): rejection.status
+        case .group(let rejection): rejection.status
+        case .member(let rejection): rejection.status
+        case .access(let rejection): rejection.status
+        case .lock(let rejection):
+            switch rejection {
             case .held, .notHolder, .leaseEnded: .conflict
             case .notFound: .notFound
             case .tooManyWaiters: .full

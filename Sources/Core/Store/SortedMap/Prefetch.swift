@@ -8,12 +8,12 @@ enum Prefetch {
     /// The number of elements that a scan prefetches ahead.
     static let distance = 8
     /// The number of cache lines to prefetch when only the start of an element is read.
-    static let fewLines = 2
+    static let minLines = 2
     /// Prefetching more lines would evict those prefetched earlier.
-    static let mostLines = 8
+    static let maxLines = 8
 
     /// Returns the number of cache lines to prefetch for `count` bytes.
-    static func lines(_ count: Int) -> Int { min(max(count / 64 + 1, fewLines), mostLines) }
+    static func lines(_ count: Int) -> Int { min(max(count / 64 + 1, minLines), maxLines) }
 
     /// Prefetches the cache lines starting at `address`. Nothing is dereferenced, so any address is safe.
     @inline(__always) static func request(_ address: UnsafeRawPointer, lines: Int = 1) {

@@ -23,7 +23,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
     }
 
     /// The number of bytes before the key.
-    static let headCount = 47
+    static let headerSize = 47
 
     /// The overhead of a record besides its data: object header, record header, allocator and map slot.
     static let overhead = 72
@@ -39,7 +39,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         let typeCount = unsafe type?.count ?? 0
         precondition(
             key.count <= Limits.keyBytes && value.count <= Limits.valueBytes
-                && leaseCount <= Limits.leaseIDBytes && typeCount <= Limits.typeBytes)
+                && leaseCount <= Limits.leaseIDBytes && typeCount <= Limits.contentTypeBytes)
         let count = key.count + value.count + leaseCount + typeCount
         let buffer = Record.create(minimumCapacity: count) { _ in
             Header(
@@ -74,17 +74,17 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
 
     /// `header`, read without the exclusivity checks of a class property. That is safe because it is
     /// immutable.
-    @inline(__always) private var numbers: Header {
+    @inline(__always) private var uncheckedHeader: Header {
         unsafe withUnsafeMutablePointerToHeader { unsafe $0.pointee }
     }
 
-    var createRevision: Revision { Revision(numbers.createRevision) }
-    var modRevision: Revision { Revision(numbers.modRevision) }
-    var version: UInt64 { numbers.version }
-    var keyCount: Int { Int(numbers.keyCount) }
-    var valueCount: Int { numbers.valueCount }
-    var leaseCount: Int { numbers.leaseCount }
-    var typeCount: Int { Int(numbers.typeCount) }
+    var createRevision: Revision { Revision(uncheckedHeader.createRevision) }
+    var modRevision: Revision { Revision(uncheckedHeader.modRevision) }
+    var version: UInt64 { uncheckedHeader.version }
+    var keyCount: Int { Int(uncheckedHeader.keyCount) }
+    var valueCount: Int { uncheckedHeader.valueCount }
+    var leaseCount: Int { uncheckedHeader.leaseCount }
+    var typeCount: Int { Int(uncheckedHeader.typeCount) }
     var isTombstone: Bool { version == 0 }
     /// The approximate memory that the record uses.
     var cost: Int { keyCount + valueCount + leaseCount + typeCount + Record.overhead }
@@ -126,7 +126,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
 
 /// Orders records by key. A map holds one record per key.
 enum ByKey: SortOrder {
-    static func place(of record: Record) -> Place { unsafe Place(record.key) }
+    static func searchKey(of record: Record) -> SearchKey { unsafe SearchKey(record.key) }
 }
 
 /// An immutable version of a key that shares the store's memory, so it is cheap to copy and stays valid

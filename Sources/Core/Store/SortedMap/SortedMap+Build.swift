@@ -5,7 +5,7 @@ extension SortedMap {
     struct Builder: Sendable {
         private let leafCapacity, innerCapacity: Int
         /// Leaves are left partly empty, so that the first writes do not split all of them.
-        private let filling: Int
+        private let fillTarget: Int
         /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
         nonisolated(unsafe) private var leaves: [TreeNode] = []
         /// The leaf that is being filled. It too is mutated only if it is uniquely referenced.
@@ -15,7 +15,7 @@ extension SortedMap {
         init(leafCapacity: Int = 64, innerCapacity: Int = 64) {
             self.leafCapacity = leafCapacity
             self.innerCapacity = innerCapacity
-            filling = max(1, leafCapacity * 7 / 8)
+            fillTarget = max(1, leafCapacity * 7 / 8)
             unsafe leaf = TreeNode.make(isLeaf: true, capacity: leafCapacity)
         }
 
@@ -30,15 +30,19 @@ extension SortedMap {
 
         /// Appends an element. Returns false unless it sorts after the previous one.
         mutating func append(_ element: Element) -> Bool {
-            if unsafe NodeView(leaf).count == filling { startLeaf() }
+            if unsafe NodeView(leaf).count == fillTarget { startLeaf() }
             if unsafe !isKnownUniquelyReferenced(&leaf) { unsafe leaf = unsafe leaf.copy() }
             let view = unsafe NodeView(leaf)
             if unsafe view.count > 0 {
-                let previous = unsafe SortedMap.place(view.reference(view.count - 1))
-                guard unsafe Place.compare(previous, Order.place(of: element)) < 0 else { return false }
+                let previous = unsafe SortedMap.searchKey(view.reference(view.count - 1))
+                guard unsafe SearchKey.compare(previous, Order.searchKey(of: element)) < 0 else {
+                    return false
+                }
             } else if let before = unsafe leaves.last.map({ unsafe NodeView($0) }) {
-                let previous = unsafe SortedMap.place(before.reference(before.count - 1))
-                guard unsafe Place.compare(previous, Order.place(of: element)) < 0 else { return false }
+                let previous = unsafe SortedMap.searchKey(before.reference(before.count - 1))
+                guard unsafe SearchKey.compare(previous, Order.searchKey(of: element)) < 0 else {
+                    return false
+                }
             }
             unsafe view.setReference(view.count, Unmanaged.passRetained(element).toOpaque())
             unsafe view.count += 1
@@ -59,9 +63,9 @@ extension SortedMap {
             var separators = zip(level, level.dropFirst()).map { left, right in
                 let (left, right) = unsafe (NodeView(left), NodeView(right))
                 return unsafe Separator.between(
-                    SortedMap.place(in: left, left.count - 1), SortedMap.place(in: right, 0))
+                    SortedMap.searchKey(in: left, left.count - 1), SortedMap.searchKey(in: right, 0))
             }
-            while level.count > 1 { (level, separators) = raise(level, separators) }
+            while level.count > 1 { (level, separators) = buildParents(level, separators) }
             let map = SortedMap(
                 root: level[0], count: count, leafCapacity: leafCapacity, innerCapacity: innerCapacity)
             self = Builder(leafCapacity: leafCapacity, innerCapacity: innerCapacity)
@@ -69,7 +73,8 @@ extension SortedMap {
         }
 
         /// Builds the next level of the tree: evenly filled parents and the separators between them.
-        private func raise(_ level: [TreeNode], _ separators: [Separator]) -> ([TreeNode], [Separator]) {
+        private func buildParents(_ level: [TreeNode], _ separators: [Separator]) -> ([TreeNode], [Separator])
+        {
             let parents = (level.count + innerCapacity - 1) / innerCapacity
             var nodes: [TreeNode] = []
             var between: [Separator] = []

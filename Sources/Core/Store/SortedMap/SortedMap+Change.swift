@@ -10,32 +10,34 @@ extension SortedMap {
 
     /// The position of an element, or its insertion point, in an unshared leaf. Valid until the map next
     /// changes.
-    @unsafe struct Spot {
+    @unsafe struct Position {
         fileprivate let leaf: NodeView
         fileprivate let slot: Int
-        fileprivate let isTaken: Bool
+        fileprivate let isOccupied: Bool
     }
 
     /// Returns the position for a key, copying shared nodes on its path.
-    mutating func spot(at target: Place) -> Spot {
-        let leaf = unsafe ownLeaf(at: target)
+    mutating func position(at target: SearchKey) -> Position {
+        let leaf = unsafe uniqueLeaf(at: target)
         let (slot, found) = unsafe Self.lowerBound(leaf, target)
-        return unsafe Spot(leaf: leaf, slot: slot, isTaken: found)
+        return unsafe Position(leaf: leaf, slot: slot, isOccupied: found)
     }
 
     /// Returns the element at a position, if any.
-    func element(at spot: Spot) -> Unmanaged<Element>? {
-        unsafe spot.isTaken ? Self.element(spot.leaf.reference(spot.slot)) : nil
+    func element(at position: Position) -> Unmanaged<Element>? {
+        unsafe position.isOccupied ? Self.element(position.leaf.reference(position.slot)) : nil
     }
 
     /// Stores an element, whose key must match the position, and takes ownership of its reference. The caller
     /// takes ownership of any element that it replaces.
-    mutating func put(_ element: Unmanaged<Element>, at spot: Spot) {
-        if unsafe spot.isTaken { return unsafe spot.leaf.setReference(spot.slot, element.toOpaque()) }
-        if unsafe spot.leaf.count < spot.leaf.capacity {
-            unsafe Self.insertElement(element, into: spot.leaf, at: spot.slot)
+    mutating func put(_ element: Unmanaged<Element>, at position: Position) {
+        if unsafe position.isOccupied {
+            return unsafe position.leaf.setReference(position.slot, element.toOpaque())
+        }
+        if unsafe position.leaf.count < position.leaf.capacity {
+            unsafe Self.insertElement(element, into: position.leaf, at: position.slot)
         } else {
-            unsafe insertDividing(element, at: Self.place(element.toOpaque()))
+            unsafe insertSplitting(element, at: Self.searchKey(element.toOpaque()))
         }
         changeCount(by: 1)
     }
@@ -43,9 +45,9 @@ extension SortedMap {
     /// Inserts an element and returns the one that it replaced, if any.
     @discardableResult mutating func insert(_ element: Element) -> Element? {
         let element = unsafe Unmanaged.passRetained(element)
-        let spot = unsafe spot(at: Self.place(element.toOpaque()))
-        let old = unsafe self.element(at: spot)
-        unsafe put(element, at: spot)
+        let position = unsafe position(at: Self.searchKey(element.toOpaque()))
+        let old = unsafe self.element(at: position)
+        unsafe put(element, at: position)
         return unsafe old?.takeRetainedValue()
     }
 
@@ -54,11 +56,11 @@ extension SortedMap {
     mutating func insertAll(_ elements: [Unmanaged<Element>]) {
         var next = 0
         while unsafe next < elements.count {
-            var target = unsafe Self.place(elements[next].toOpaque())
-            let (leaf, end) = unsafe (ownLeaf(at: target), leafEnd(at: target))
+            var target = unsafe Self.searchKey(elements[next].toOpaque())
+            let (leaf, end) = unsafe (uniqueLeaf(at: target), leafEnd(at: target))
             var slot = unsafe Self.lowerBound(leaf, target).slot
             if unsafe leaf.count == leaf.capacity {
-                unsafe insertDividing(elements[next], at: target)
+                unsafe insertSplitting(elements[next], at: target)
                 next += 1
                 changeCount(by: 1)
                 continue
@@ -69,34 +71,36 @@ extension SortedMap {
                 next += 1
                 slot += 1
                 guard unsafe next < elements.count, unsafe leaf.count < leaf.capacity else { break }
-                unsafe target = unsafe Self.place(elements[next].toOpaque())
-                if let end = unsafe end, unsafe Place.compare(target, end) >= 0 { break }
-            } while unsafe slot == leaf.count || Place.compare(target, Self.place(in: leaf, slot)) < 0
+                unsafe target = unsafe Self.searchKey(elements[next].toOpaque())
+                if let end = unsafe end, unsafe SearchKey.compare(target, end) >= 0 { break }
+            } while unsafe slot == leaf.count || SearchKey.compare(target, Self.searchKey(in: leaf, slot)) < 0
         }
     }
 
     /// Returns the leaf for `target`, copying shared nodes on its path.
-    private mutating func ownLeaf(at target: Place) -> NodeView {
+    private mutating func uniqueLeaf(at target: SearchKey) -> NodeView {
         if unsafe !isKnownUniquelyReferenced(&root) { unsafe root = unsafe root.copy() }
         var node = unsafe NodeView(root)
-        while unsafe !node.isLeaf { unsafe node = unsafe Self.ownChild(node, Self.childIndex(node, target)) }
+        while unsafe !node.isLeaf {
+            unsafe node = unsafe Self.uniqueChild(node, Self.childIndex(node, target))
+        }
         return unsafe node
     }
 
     /// Returns the upper bound of the leaf for `target`, or nil if it is the last leaf.
-    private func leafEnd(at target: Place) -> Place? {
+    private func leafEnd(at target: SearchKey) -> SearchKey? {
         var node = unsafe NodeView(root)
-        var end: Place?
+        var end: SearchKey?
         while unsafe !node.isLeaf {
             let index = unsafe Self.childIndex(node, target)
-            if unsafe index + 1 < node.count { unsafe end = unsafe node.separatorPlace(index + 1) }
+            if unsafe index + 1 < node.count { unsafe end = unsafe node.separatorKey(index + 1) }
             unsafe node = unsafe node.child(index)
         }
         return unsafe end
     }
 
     /// Returns a child of an unshared node, copying the child first if it is shared.
-    private static func ownChild(_ node: NodeView, _ index: Int) -> NodeView {
+    private static func uniqueChild(_ node: NodeView, _ index: Int) -> NodeView {
         let slot = unsafe node.childSlot(index)
         if unsafe !isKnownUniquelyReferenced(&slot.pointee) {
             unsafe slot.pointee = unsafe slot.pointee.copy()
@@ -107,7 +111,7 @@ extension SortedMap {
     // MARK: Splitting
 
     /// Inserts an element into a full leaf. The path to it must already be unshared.
-    private mutating func insertDividing(_ element: Unmanaged<Element>, at target: Place) {
+    private mutating func insertSplitting(_ element: Unmanaged<Element>, at target: SearchKey) {
         guard let split = unsafe Self.insert(element, at: target, into: NodeView(root), isLast: true) else {
             return
         }
@@ -120,7 +124,7 @@ extension SortedMap {
     }
 
     private static func insert(
-        _ element: Unmanaged<Element>, at target: Place, into node: NodeView, isLast: Bool
+        _ element: Unmanaged<Element>, at target: SearchKey, into node: NodeView, isLast: Bool
     ) -> Split? {
         guard unsafe !node.isLeaf else {
             return unsafe insert(element, into: node, at: lowerBound(node, target).slot, isLast: isLast)
@@ -141,22 +145,23 @@ extension SortedMap {
         }
         // Ascending insertions leave full leaves behind instead of half-empty ones.
         let middle = unsafe isLast && index == leaf.count ? leaf.count : leaf.count / 2
-        let right = unsafe divide(leaf, at: middle)
+        let right = unsafe splitNode(leaf, at: middle)
         let rightView = unsafe NodeView(right)
         if unsafe index < middle || (index == middle && rightView.count > 0) {
             unsafe insertElement(element, into: leaf, at: index)
         } else {
             unsafe insertElement(element, into: rightView, at: index - middle)
         }
-        let separator = unsafe Separator.between(place(in: leaf, leaf.count - 1), place(in: rightView, 0))
+        let separator = unsafe Separator.between(
+            searchKey(in: leaf, leaf.count - 1), searchKey(in: rightView, 0))
         return Split(separator: separator, right: right)
     }
 
     private static func insertElement(_ element: Unmanaged<Element>, into leaf: NodeView, at index: Int) {
-        let text = unsafe place(element.toOpaque()).text
+        let text = unsafe searchKey(element.toOpaque()).text
         unsafe admit(text, to: leaf)
-        unsafe leaf.open(index)
-        unsafe leaf.setPrefix(index, Place.prefix(of: text, skipping: leaf.common))
+        unsafe leaf.insertSlot(index)
+        unsafe leaf.setPrefix(index, SearchKey.prefix(of: text, skipping: leaf.common))
         unsafe leaf.setReference(index, element.toOpaque())
     }
 
@@ -170,7 +175,7 @@ extension SortedMap {
         let middle = unsafe isLast && index == node.count - 1 ? index : node.count / 2
         // The right half has no separator in slot 0, so that one moves up.
         let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(middle)).takeRetainedValue()
-        let right = unsafe divide(node, at: middle)
+        let right = unsafe splitNode(node, at: middle)
         if index < middle {
             unsafe insertChild(split, into: node, at: index + 1)
         } else {
@@ -180,44 +185,44 @@ extension SortedMap {
     }
 
     private static func insertChild(_ split: Split, into node: NodeView, at index: Int) {
-        let text = unsafe split.separator.place.text
+        let text = unsafe split.separator.searchKey.text
         unsafe admit(text, to: node)
-        unsafe node.open(index)
-        unsafe node.setPrefix(index, Place.prefix(of: text, skipping: node.common))
+        unsafe node.insertSlot(index)
+        unsafe node.setPrefix(index, SearchKey.prefix(of: text, skipping: node.common))
         unsafe node.setReference(index, Unmanaged.passRetained(split.right).toOpaque())
         unsafe node.setSeparator(index, Unmanaged.passRetained(split.separator).toOpaque())
     }
 
     /// Moves the slots from `middle` on, without the separator of the first of them, into a new node.
-    private static func divide(_ node: NodeView, at middle: Int) -> TreeNode {
+    private static func splitNode(_ node: NodeView, at middle: Int) -> TreeNode {
         let right = unsafe TreeNode.make(isLeaf: node.isLeaf, capacity: node.capacity)
         let rightView = unsafe NodeView(right)
         unsafe rightView.move(node, middle..<node.count)
         unsafe rightView.setCommon(node.commonBytes)
         unsafe node.count = middle
-        unsafe refreshIfBlunt(node)
-        unsafe refreshIfBlunt(rightView)
+        unsafe refreshIfAmbiguous(node)
+        unsafe refreshIfAmbiguous(rightView)
         return right
     }
 
     // MARK: Removing
 
     /// Removes and returns the element with this key, or returns nil if there is none.
-    @discardableResult mutating func remove(at target: Place) -> Element? {
+    @discardableResult mutating func remove(at target: SearchKey) -> Element? {
         unsafe find(target) == nil ? nil : removeExisting(at: target).takeRetainedValue()
     }
 
     /// Removes the element with this key, which must exist. The caller takes ownership of its reference.
-    mutating func removeExisting(at target: Place) -> Unmanaged<Element> {
-        let leaf = unsafe ownLeaf(at: target)
+    mutating func removeExisting(at target: SearchKey) -> Unmanaged<Element> {
+        let leaf = unsafe uniqueLeaf(at: target)
         let (slot, found) = unsafe Self.lowerBound(leaf, target)
         precondition(found)
         let removed = unsafe Self.element(leaf.reference(slot))
         unsafe leaf.close(slot)
         changeCount(by: -1)
-        if unsafe Self.isTooEmpty(leaf) {
-            unsafe Self.fill(at: target, in: NodeView(root))
-            shortenPath()
+        if unsafe Self.isUnderfull(leaf) {
+            unsafe Self.rebalance(at: target, in: NodeView(root))
+            collapseRoot()
         }
         return unsafe removed
     }
@@ -226,15 +231,15 @@ extension SortedMap {
     /// ownership of the references. They are returned in lists of at least `part` elements, to avoid
     /// reallocating one long list.
     mutating func removeAll(
-        from start: Place, to end: Place?, inPartsOf part: Int = .max
+        from start: SearchKey, to end: SearchKey?, inPartsOf part: Int = .max
     ) -> [[Unmanaged<Element>]] {
         var removed: [[Unmanaged<Element>]] = unsafe []
         while true {
             var cursor = unsafe Cursor(self)
             unsafe cursor.seek(atOrAfter: start)
-            guard let target = unsafe cursor.place else { return unsafe removed }
-            if let end = unsafe end, unsafe Place.compare(target, end) >= 0 { return unsafe removed }
-            let leaf = unsafe ownLeaf(at: target)
+            guard let target = unsafe cursor.searchKey else { return unsafe removed }
+            if let end = unsafe end, unsafe SearchKey.compare(target, end) >= 0 { return unsafe removed }
+            let leaf = unsafe uniqueLeaf(at: target)
             let slots = unsafe Self.lowerBound(leaf, target).slot..<Self.limit(of: leaf, end)
             if unsafe removed.last.map({ unsafe $0.count >= part }) ?? true { unsafe removed.append([]) }
             let last = unsafe removed.count - 1
@@ -242,7 +247,7 @@ extension SortedMap {
             unsafe leaf.close(slots)
             changeCount(by: -slots.count)
             // The key is still valid, because its element was removed but not released.
-            unsafe refill(leaf, at: target)
+            unsafe rebalanceIfUnderfull(leaf, at: target)
         }
     }
 
@@ -251,8 +256,8 @@ extension SortedMap {
     mutating func removeAll(_ elements: [Unmanaged<Element>]) {
         var next = 0
         while unsafe next < elements.count {
-            let target = unsafe Self.place(elements[next].toOpaque())
-            let (leaf, first) = unsafe (ownLeaf(at: target), next)
+            let target = unsafe Self.searchKey(elements[next].toOpaque())
+            let (leaf, first) = unsafe (uniqueLeaf(at: target), next)
             var slot = unsafe Self.lowerBound(leaf, target).slot
             while unsafe slot < leaf.count, unsafe next < elements.count {
                 var end = slot
@@ -267,18 +272,18 @@ extension SortedMap {
             }
             precondition(next > first, "the element to remove is not in the map")
             changeCount(by: first - next)
-            unsafe refill(leaf, at: target)
+            unsafe rebalanceIfUnderfull(leaf, at: target)
         }
     }
 
-    private mutating func refill(_ leaf: NodeView, at target: Place) {
-        guard unsafe Self.isTooEmpty(leaf) else { return }
-        unsafe Self.fill(at: target, in: NodeView(root))
-        shortenPath()
+    private mutating func rebalanceIfUnderfull(_ leaf: NodeView, at target: SearchKey) {
+        guard unsafe Self.isUnderfull(leaf) else { return }
+        unsafe Self.rebalance(at: target, in: NodeView(root))
+        collapseRoot()
     }
 
     /// Replaces a root that has only one child with that child.
-    private mutating func shortenPath() {
+    private mutating func collapseRoot() {
         while true {
             let view = unsafe NodeView(root)
             guard unsafe !view.isLeaf, unsafe view.count == 1 else { return }
@@ -286,19 +291,19 @@ extension SortedMap {
         }
     }
 
-    private static func isTooEmpty(_ node: NodeView) -> Bool {
+    private static func isUnderfull(_ node: NodeView) -> Bool {
         unsafe node.count < max(node.isLeaf ? 1 : 2, node.capacity / 3)
     }
 
     /// Merges the underfull nodes on the path to `target` with their siblings, bottom-up. The path must
     /// already be unshared.
-    private static func fill(at target: Place, in node: NodeView) {
+    private static func rebalance(at target: SearchKey, in node: NodeView) {
         guard unsafe !node.isLeaf else { return }
         let index = unsafe childIndex(node, target)
-        unsafe fill(at: target, in: node.child(index))
+        unsafe rebalance(at: target, in: node.child(index))
         if unsafe node.child(index).count == 0 {
             unsafe removeChild(node, index)
-        } else if unsafe isTooEmpty(node.child(index)) {
+        } else if unsafe isUnderfull(node.child(index)) {
             unsafe combine(node, max(index, 1))
         }
     }
@@ -316,32 +321,32 @@ extension SortedMap {
     /// node.
     private static func combine(_ node: NodeView, _ index: Int) {
         let (left, right) = unsafe (node.child(index - 1), node.child(index))
-        let (capacity, wanted) = unsafe (left.capacity, left.count + right.count)
-        let roomy = unsafe TreeNode.make(isLeaf: left.isLeaf, capacity: max(wanted, capacity))
-        defer { withExtendedLifetime(roomy) {} }
-        let all = unsafe NodeView(roomy)
+        let (capacity, total) = unsafe (left.capacity, left.count + right.count)
+        let merged = unsafe TreeNode.make(isLeaf: left.isLeaf, capacity: max(total, capacity))
+        defer { withExtendedLifetime(merged) {} }
+        let all = unsafe NodeView(merged)
         unsafe all.append(left, left.slots)
         unsafe all.append(right, right.slots)
-        let isAlike = unsafe Place.compare(left.commonBytes, right.commonBytes) == 0
-        if isAlike { unsafe all.setCommon(left.commonBytes) }
+        let hasSamePrefix = unsafe SearchKey.compare(left.commonBytes, right.commonBytes) == 0
+        if hasSamePrefix { unsafe all.setCommon(left.commonBytes) }
         if unsafe !all.isLeaf {
             // The parent's separator moves down, because the right child had none in slot 0.
             let between = unsafe Unmanaged<Separator>.fromOpaque(node.separator(index)).takeUnretainedValue()
             unsafe replaceSeparator(all, left.count, by: between, hadOne: false)
         }
-        if isAlike { unsafe refreshIfBlunt(all) } else { unsafe refresh(all) }
-        if wanted <= capacity {
-            unsafe replaceChild(node, index - 1, by: roomy)
+        if hasSamePrefix { unsafe refreshIfAmbiguous(all) } else { unsafe refresh(all) }
+        if total <= capacity {
+            unsafe replaceChild(node, index - 1, by: merged)
             unsafe node.releaseReferences(index..<(index + 1))
             unsafe node.close(index)
         } else {
-            let middle = wanted / 2
+            let middle = total / 2
             let separator =
                 unsafe all.isLeaf
-                ? Separator.between(place(in: all, middle - 1), place(in: all, middle))
+                ? Separator.between(searchKey(in: all, middle - 1), searchKey(in: all, middle))
                 : Unmanaged<Separator>.fromOpaque(all.separator(middle)).takeUnretainedValue()
             unsafe replaceChild(node, index - 1, by: part(of: all, 0..<middle, capacity: capacity))
-            unsafe replaceChild(node, index, by: part(of: all, middle..<wanted, capacity: capacity))
+            unsafe replaceChild(node, index, by: part(of: all, middle..<total, capacity: capacity))
             unsafe replaceSeparator(node, index, by: separator, hadOne: true)
         }
     }
@@ -352,9 +357,9 @@ extension SortedMap {
     ) {
         if hadOne { unsafe Unmanaged<Separator>.fromOpaque(node.separator(index)).release() }
         unsafe node.setSeparator(index, Unmanaged.passRetained(separator).toOpaque())
-        let text = unsafe separator.place.text
+        let text = unsafe separator.searchKey.text
         unsafe admit(text, to: node)
-        unsafe node.setPrefix(index, Place.prefix(of: text, skipping: node.common))
+        unsafe node.setPrefix(index, SearchKey.prefix(of: text, skipping: node.common))
     }
 
     private static func part(of node: NodeView, _ range: Range<Int>, capacity: Int) -> TreeNode {
@@ -362,7 +367,7 @@ extension SortedMap {
         let view = unsafe NodeView(part)
         unsafe view.append(node, range)
         unsafe view.setCommon(node.commonBytes)
-        unsafe refreshIfBlunt(view)
+        unsafe refreshIfAmbiguous(view)
         return part
     }
 

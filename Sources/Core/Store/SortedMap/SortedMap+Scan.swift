@@ -24,32 +24,32 @@ extension SortedMap {
         }
 
         /// The current element's key, or nil beyond the ends.
-        var place: Place? {
+        var searchKey: SearchKey? {
             guard unsafe slot >= 0, unsafe slot < leaf.count else { return nil }
-            return unsafe SortedMap.place(leaf.reference(slot))
+            return unsafe SortedMap.searchKey(leaf.reference(slot))
         }
 
         /// Moves to the first element that is not before `target`.
-        mutating func seek(atOrAfter target: Place) {
+        mutating func seek(atOrAfter target: SearchKey) {
             unsafe descend(to: target)
             if unsafe slot == leaf.count { _ = unsafe nextLeaf() }
         }
 
         /// Moves to the element with this key and returns it, if it exists. No search is needed if it is the
         /// next element.
-        mutating func find(_ target: Place) -> Unmanaged<Element>? {
+        mutating func find(_ target: SearchKey) -> Unmanaged<Element>? {
             if unsafe element != nil { unsafe next() }
             if unsafe isAt(target) { return unsafe element }
             unsafe seek(atOrAfter: target)
             return unsafe isAt(target) ? element : nil
         }
 
-        private func isAt(_ target: Place) -> Bool {
-            unsafe place.map { unsafe Place.compare($0, target) == 0 } ?? false
+        private func isAt(_ target: SearchKey) -> Bool {
+            unsafe searchKey.map { unsafe SearchKey.compare($0, target) == 0 } ?? false
         }
 
         /// Moves to the last element before `target`, or to the last of all if `target` is nil.
-        mutating func seek(before target: Place?) {
+        mutating func seek(before target: SearchKey?) {
             if let target = unsafe target { unsafe descend(to: target) } else { unsafe descendToEnd() }
             unsafe slot -= 1
             if unsafe slot < 0 { _ = unsafe previousLeaf() }
@@ -58,22 +58,22 @@ extension SortedMap {
         mutating func next() {
             unsafe slot += 1
             if unsafe slot == leaf.count { _ = unsafe nextLeaf() }
-            unsafe request(slot + Prefetch.distance)
+            unsafe prefetch(slot + Prefetch.distance)
         }
 
         mutating func previous() {
             unsafe slot -= 1
             if unsafe slot < 0 { _ = unsafe previousLeaf() }
-            unsafe request(slot - Prefetch.distance)
+            unsafe prefetch(slot - Prefetch.distance)
         }
 
         /// Prefetches an upcoming element of the leaf.
-        private func request(_ coming: Int) {
-            guard coming >= 0, unsafe coming < leaf.count else { return }
-            unsafe Prefetch.request(leaf.reference(coming), lines: Prefetch.fewLines)
+        private func prefetch(_ upcoming: Int) {
+            guard upcoming >= 0, unsafe upcoming < leaf.count else { return }
+            unsafe Prefetch.request(leaf.reference(upcoming), lines: Prefetch.minLines)
         }
 
-        private mutating func descend(to target: Place) {
+        private mutating func descend(to target: SearchKey) {
             unsafe path.removeAll(keepingCapacity: true)
             unsafe leaf = unsafe root
             while unsafe !leaf.isLeaf {
@@ -137,7 +137,7 @@ extension SortedMap {
     /// elements are borrowed from the map. Bounds are checked once per leaf. `lines` is the number of cache
     /// lines to prefetch per element.
     func scan(
-        from start: Place, to end: Place?, descending: Bool = false, lines: Int = Prefetch.fewLines,
+        from start: SearchKey, to end: SearchKey?, descending: Bool = false, lines: Int = Prefetch.minLines,
         _ body: (Element) -> Bool
     ) {
         unsafe withExtendedLifetime(root) {
@@ -170,27 +170,27 @@ extension SortedMap {
         for distance in 0..<min(Prefetch.distance, slots.count) {
             unsafe Prefetch.request(leaf.reference(slot + distance * step), lines: lines)
         }
-        var left = slots.count
-        while left > 0 {
-            if left > Prefetch.distance {
+        var remaining = slots.count
+        while remaining > 0 {
+            if remaining > Prefetch.distance {
                 unsafe Prefetch.request(leaf.reference(slot + Prefetch.distance * step), lines: lines)
             }
             guard unsafe element(leaf.reference(slot))._withUnsafeGuaranteedRef(body) else { return false }
             slot += step
-            left -= 1
+            remaining -= 1
         }
         return true
     }
 
     /// Returns the number of a leaf's slots before `end`.
-    static func limit(of leaf: NodeView, _ end: Place?) -> Int {
+    static func limit(of leaf: NodeView, _ end: SearchKey?) -> Int {
         guard let end = unsafe end else { return unsafe leaf.count }
         return unsafe lowerBound(leaf, end).slot
     }
 
     /// Returns the number of elements from `start` up to but excluding `end`. It reads only the leaf sizes
     /// and the elements next to the bounds.
-    func count(from start: Place, to end: Place?) -> Int {
+    func count(from start: SearchKey, to end: SearchKey?) -> Int {
         unsafe withExtendedLifetime(root) {
             var cursor = unsafe Cursor(self)
             unsafe cursor.seek(atOrAfter: start)

@@ -34,29 +34,29 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe Unmanaged<Element>.fromOpaque(reference)
     }
 
-    static func place(_ reference: UnsafeRawPointer) -> Place {
-        unsafe element(reference)._withUnsafeGuaranteedRef { unsafe Order.place(of: $0) }
+    static func searchKey(_ reference: UnsafeRawPointer) -> SearchKey {
+        unsafe element(reference)._withUnsafeGuaranteedRef { unsafe Order.searchKey(of: $0) }
     }
 
     /// Returns the key of a slot: its element's in a leaf, and its separator in an inner node.
-    static func place(in node: NodeView, _ slot: Int) -> Place {
-        unsafe node.isLeaf ? place(node.reference(slot)) : node.separatorPlace(slot)
+    static func searchKey(in node: NodeView, _ slot: Int) -> SearchKey {
+        unsafe node.isLeaf ? searchKey(node.reference(slot)) : node.separatorKey(slot)
     }
 
     /// Returns the first keyed slot whose key is not before `target`, and whether the keys are equal.
-    static func lowerBound(_ node: NodeView, _ target: Place) -> (slot: Int, found: Bool) {
+    static func lowerBound(_ node: NodeView, _ target: SearchKey) -> (slot: Int, found: Bool) {
         let common = unsafe node.common
-        let first = unsafe node.firstText
+        let first = unsafe node.firstKeyedSlot
         let count = unsafe node.count
         if common > 0 {
             let bytes = unsafe node.commonBytes
-            let shared = unsafe Place.commonCount(bytes, target.text, limit: common)
+            let shared = unsafe SearchKey.commonPrefixLength(bytes, target.text, limit: common)
             if shared < common {
                 let isBefore = unsafe shared == target.text.count || target.text[shared] < bytes[shared]
                 return (isBefore ? first : max(first, count), false)
             }
         }
-        let prefix = unsafe Place.prefix(of: target.text, skipping: common)
+        let prefix = unsafe SearchKey.prefix(of: target.text, skipping: common)
         var low = unsafe node.firstSlot(in: first..<max(first, count), notBelow: prefix)
         guard low < count, unsafe node.prefix(low) == prefix else { return (low, false) }
         // With equal prefixes, compare the full keys. There is almost always only one such slot.
@@ -66,7 +66,7 @@ struct SortedMap<Order: SortOrder>: Sendable {
         }
         while low < high {
             let middle = (low + high) >> 1
-            let order = unsafe Place.compare(place(in: node, middle), target, from: common)
+            let order = unsafe SearchKey.compare(searchKey(in: node, middle), target, from: common)
             if order == 0 { return (middle, true) }
             if order < 0 { low = middle + 1 } else { high = middle }
         }
@@ -74,13 +74,13 @@ struct SortedMap<Order: SortOrder>: Sendable {
     }
 
     /// Returns the index of the child whose range contains `target`.
-    static func childIndex(_ node: NodeView, _ target: Place) -> Int {
+    static func childIndex(_ node: NodeView, _ target: SearchKey) -> Int {
         let (slot, found) = unsafe lowerBound(node, target)
         return found ? slot : slot - 1
     }
 
     /// Returns the element with this key, unretained. The map keeps it alive.
-    func find(_ target: Place) -> Unmanaged<Element>? {
+    func find(_ target: SearchKey) -> Unmanaged<Element>? {
         var node = unsafe NodeView(root)
         while unsafe !node.isLeaf { unsafe node = unsafe node.child(Self.childIndex(node, target)) }
         let (slot, found) = unsafe Self.lowerBound(node, target)
@@ -91,19 +91,20 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     /// Recomputes a node's common prefix from its first and last key, and then its slot prefixes.
     static func refresh(_ node: NodeView) {
-        let first = unsafe node.firstText
+        let first = unsafe node.firstKeyedSlot
         let last = unsafe node.count - 1
         guard last >= first else { return unsafe node.shortenCommon(to: 0) }
-        let text = unsafe place(in: node, first).text
-        let common = unsafe Place.commonCount(text, place(in: node, last).text, limit: TreeNode.commonLimit)
+        let text = unsafe searchKey(in: node, first).text
+        let common = unsafe SearchKey.commonPrefixLength(
+            text, searchKey(in: node, last).text, limit: TreeNode.commonLimit)
         unsafe node.setCommon(UnsafeRawBufferPointer(rebasing: text[..<common]))
         unsafe setPrefixes(node)
     }
 
     /// Calls `refresh` only if some slot prefixes are equal, because reading all keys is expensive. The
     /// prefixes must already be valid.
-    static func refreshIfBlunt(_ node: NodeView) {
-        var slot = unsafe node.firstText + 1
+    static func refreshIfAmbiguous(_ node: NodeView) {
+        var slot = unsafe node.firstKeyedSlot + 1
         while unsafe slot < node.count {
             if unsafe node.prefix(slot - 1) == node.prefix(slot) { return unsafe refresh(node) }
             slot += 1
@@ -112,10 +113,10 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     /// Shortens a node's common prefix to the part that `text` shares, before that key is inserted.
     static func admit(_ text: UnsafeRawBufferPointer, to node: NodeView) {
-        if unsafe node.count <= node.firstText {
+        if unsafe node.count <= node.firstKeyedSlot {
             return unsafe node.setCommon(UnsafeRawBufferPointer(rebasing: text.prefix(TreeNode.commonLimit)))
         }
-        let shared = unsafe Place.commonCount(node.commonBytes, text, limit: node.common)
+        let shared = unsafe SearchKey.commonPrefixLength(node.commonBytes, text, limit: node.common)
         guard unsafe shared < node.common else { return }
         unsafe node.shortenCommon(to: shared)
         unsafe setPrefixes(node)
@@ -123,9 +124,9 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     private static func setPrefixes(_ node: NodeView) {
         let common = unsafe node.common
-        for slot in unsafe node.firstText..<max(node.firstText, node.count) {
-            let text = unsafe place(in: node, slot).text
-            unsafe node.setPrefix(slot, Place.prefix(of: text, skipping: common))
+        for slot in unsafe node.firstKeyedSlot..<max(node.firstKeyedSlot, node.count) {
+            let text = unsafe searchKey(in: node, slot).text
+            unsafe node.setPrefix(slot, SearchKey.prefix(of: text, skipping: common))
         }
     }
 

@@ -81,7 +81,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     }
     var slots: Range<Int> { unsafe 0..<count }
     /// The first slot that has a key. Slot 0 of an inner node has none.
-    var firstText: Int { unsafe isLeaf ? 0 : 1 }
+    var firstKeyedSlot: Int { unsafe isLeaf ? 0 : 1 }
 
     // MARK: Common prefix
 
@@ -126,12 +126,14 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
 
     /// Returns a pointer to a child reference, so that the child can be replaced with a copy.
     func childSlot(_ slot: Int) -> UnsafeMutablePointer<TreeNode> {
-        let place = unsafe UnsafeMutableRawPointer(table + slot) + MemoryLayout<UInt64>.stride
-        return unsafe place.assumingMemoryBound(to: TreeNode.self)
+        let address = unsafe UnsafeMutableRawPointer(table + slot) + MemoryLayout<UInt64>.stride
+        return unsafe address.assumingMemoryBound(to: TreeNode.self)
     }
 
-    func separatorPlace(_ slot: Int) -> Place {
-        unsafe Unmanaged<Separator>.fromOpaque(separator(slot))._withUnsafeGuaranteedRef { unsafe $0.place }
+    func separatorKey(_ slot: Int) -> SearchKey {
+        unsafe Unmanaged<Separator>.fromOpaque(separator(slot))._withUnsafeGuaranteedRef {
+            unsafe $0.searchKey
+        }
     }
 
     /// Returns the first slot of `range` whose prefix is not below `prefix`, or the range's end if there is
@@ -142,16 +144,16 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     /// search would wait for each in turn.
     func firstSlot(in range: Range<Int>, notBelow prefix: UInt64) -> Int {
         var result = range.lowerBound
-        var place = range.lowerBound &+ 3
-        while place < range.upperBound {
-            unsafe result &+= table[place].prefix < prefix ? 4 : 0
-            place &+= 4
+        var index = range.lowerBound &+ 3
+        while index < range.upperBound {
+            unsafe result &+= table[index].prefix < prefix ? 4 : 0
+            index &+= 4
         }
         let end = min(result &+ 4, range.upperBound)
-        place = result
-        while place < end {
-            unsafe result &+= table[place].prefix < prefix ? 1 : 0
-            place &+= 1
+        index = result
+        while index < end {
+            unsafe result &+= table[index].prefix < prefix ? 1 : 0
+            index &+= 1
         }
         return result
     }
@@ -159,7 +161,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     // MARK: Moving slots
 
     /// Inserts an uninitialised slot.
-    func open(_ slot: Int) {
+    func insertSlot(_ slot: Int) {
         let moved = unsafe count - slot
         unsafe (table + slot + 1).update(from: table + slot, count: moved)
         if unsafe !isLeaf { unsafe (separators + slot + 1).update(from: separators + slot, count: moved) }

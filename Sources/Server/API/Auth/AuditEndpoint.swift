@@ -9,17 +9,17 @@ public import WatchProtocol
 /// A request for a node's audit records.
 public struct AuditPlan: Sendable {
     /// Whether the records are listed or streamed.
-    public enum Form: Sendable {
+    public enum Mode: Sendable {
         /// List the existing records, up to a maximum count.
-        case list(most: Int)
+        case list(maximum: Int)
         /// Stream existing and new records until the maximum count or the wait time is reached.
-        case follow(WatchFormat, most: Int?, wait: Instant.Span?)
+        case follow(WatchFormat, maximum: Int?, wait: Instant.TimeAmount?)
     }
 
     /// The filter for the records.
     public let query: AuditQuery
     /// Whether the records are listed or streamed.
-    public let form: Form
+    public let mode: Mode
     /// The client's response preferences.
     public let traits: RequestTraits
 }
@@ -38,31 +38,31 @@ public struct AuditQuery: Sendable, Equatable {
 extension RouteEntry {
     static let audit = RouteEntry(
         "audit", .get, "/audit", .admin(.cluster), [.user, .after, .max, .wait]
-    ) { api, asked throws(Problem) in
-        let parameters = asked.parameters
+    ) { api, request throws(Problem) in
+        let parameters = request.parameters
         var query = AuditQuery(user: try parameters.text(.user))
         query.after = try api.transitionID(parameters.text(.after), "after")
-        let last = asked.request.fieldText("last-event-id")
+        let last = request.http.fieldText("last-event-id")
         if query.after == nil { query.after = try api.transitionID(last, "Last-Event-ID") }
         let end = try api.streamEnd(parameters)
         let isStream =
-            end.wait != nil || asked.traits.flags.contains(.lines) || api.wantsEvents(asked.request)
-        let format = api.wantsEvents(asked.request) ? WatchFormat.events : .lines
+            end.wait != nil || request.traits.flags.contains(.lines) || api.prefersEventStream(request.http)
+        let format = api.prefersEventStream(request.http) ? WatchFormat.events : .lines
         return .audit(
             AuditPlan(
                 query: query,
-                form: isStream
-                    ? .follow(format, most: end.most, wait: end.wait)
-                    : .list(most: min(end.most ?? api.settings.limits.pageCount, 1_000)),
-                traits: asked.traits))
+                mode: isStream
+                    ? .follow(format, maximum: end.most, wait: end.wait)
+                    : .list(maximum: min(end.most ?? api.settings.limits.pageCount, 1_000)),
+                traits: request.traits))
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders a list of audit records. `isComplete` is false if some of the requested records are no longer
     /// retained.
     public func render(
-        audit records: [AuditRecord], of plan: AuditPlan, isWhole: Bool, context: AnswerContext
+        audit records: [AuditRecord], of plan: AuditPlan, isComplete: Bool, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
@@ -74,14 +74,14 @@ extension NativeAPI {
                 json.endObject()
             }
             json.endArray()
-            if !isWhole { json.field("missed", true) }
+            if !isComplete { json.field("missed", true) }
             json.endObject()
         }
     }
 
     /// Returns the response head of an audit stream.
     public func auditStream(
-        _ format: WatchFormat, of plan: AuditPlan, context: AnswerContext
+        _ format: WatchFormat, of plan: AuditPlan, context: ResponseContext
     ) -> HTTP.Response {
         streamHead(format, revision: context.revision, traits: plan.traits, context: context)
     }

@@ -11,9 +11,9 @@ public struct AuditedRequest: Sendable {
     /// The HTTP method.
     public let method: HTTP.Method
     /// The matched route; nil if none matched or the request was rejected before routing.
-    public let route: RoutePlace?
+    public let route: RouteIndex?
     /// Whether the request is mutating. Renewals do not count.
-    public let isChange: Bool
+    public let isMutating: Bool
     let path: [UInt8]
     let query: [UInt8]
     /// The keys and other resources that the request body names.
@@ -21,29 +21,29 @@ public struct AuditedRequest: Sendable {
 
     /// Captures a request that was rejected before it was parsed.
     public init(_ request: HTTP.Request) {
-        self.init(request.method, nil, isChange: false, request.path, request.query, [])
+        self.init(request.method, nil, isMutating: false, request.path, request.query, [])
     }
 
     private init(
-        _ method: HTTP.Method, _ route: RoutePlace?, isChange: Bool, _ path: [UInt8], _ query: [UInt8],
+        _ method: HTTP.Method, _ route: RouteIndex?, isMutating: Bool, _ path: [UInt8], _ query: [UInt8],
         _ items: [[UInt8]]
     ) {
-        (self.method, self.route, self.isChange) = (method, route, isChange)
+        (self.method, self.route, self.isMutating) = (method, route, isMutating)
         (self.path, self.query, self.items) = (path, query, items)
     }
 
     /// Captures a planned request. This is not an initializer, because an initializer would copy both
     /// arguments.
-    public static func of(_ request: HTTP.Request, _ plan: Plan, on route: RoutePlace?) -> AuditedRequest {
+    public static func of(_ request: HTTP.Request, _ plan: Plan, on route: RouteIndex?) -> AuditedRequest {
         // Almost all reads return here. The exception is an inbox GET, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
-        guard let route, !isSafe || route == RouteID.readInbox.place || route == RouteID.streamInbox.place,
-            plan.isChange, !route.entry.renews
+        guard let route, !isSafe || route == RouteID.readInbox.index || route == RouteID.streamInbox.index,
+            plan.isMutating, !route.entry.isRenewal
         else {
-            return AuditedRequest(request.method, route, isChange: false, request.path, request.query, [])
+            return AuditedRequest(request.method, route, isMutating: false, request.path, request.query, [])
         }
         return AuditedRequest(
-            request.method, route, isChange: true, request.path, request.query,
+            request.method, route, isMutating: true, request.path, request.query,
             route.entry.hasCapture ? [] : plan.items)
     }
 
@@ -60,7 +60,7 @@ public struct AuditRecord: Sendable {
     /// The node's wall-clock time when it responded.
     public var time = WallTime(milliseconds: 0)
     /// The authenticated principal, or for a 401 the claimed user if that user exists; nil if unknown.
-    public var who: Principal?
+    public var principal: Principal?
     /// The name in the client's TLS certificate.
     public var certificate: String?
     /// The client's address.
@@ -73,7 +73,7 @@ public struct AuditRecord: Sendable {
     public var requestID: RequestID?
     /// The number of further rejections of the same address in the same second, which have no records of
     /// their own.
-    public var more = 0
+    public var suppressedCount = 0
 
     /// Creates a record for `request`.
     public init(_ request: AuditedRequest) { self.request = request }
@@ -81,20 +81,20 @@ public struct AuditRecord: Sendable {
 
 extension ProblemCode {
     /// Whether the code is an authentication, authorization or rate limit failure.
-    public var isRefusal: Bool { status == 401 || status == 403 || status == 429 }
+    public var isAccessDenial: Bool { status == 401 || status == 403 || status == 429 }
 }
 
 // MARK: - Affected resources
 
 extension Plan {
     /// The maximum number of resources recorded for one request.
-    private static let mostItems = 20
+    private static let maxItems = 20
 
     /// Whether the plan can change state. The caller filters out safe methods first.
-    fileprivate var isChange: Bool {
+    fileprivate var isMutating: Bool {
         switch self {
-        case .answer, .read: false
-        case .local(let plan): if case .inbox(let query) = plan.view { query.takes } else { true }
+        case .response, .read: false
+        case .local(let plan): if case .inbox(let query) = plan.view { query.consumes } else { true }
         default: true
         }
     }
@@ -106,26 +106,27 @@ extension Plan {
         case .write(let plan):
             if let message = plan.message { return message.names.map { Array($0.utf8) } }
             guard case .operation(let operation) = plan.change else { return [] }
-            operation.name(in: &items, most: Self.mostItems)
+            operation.collectNames(into: &items, limit: Self.maxItems)
         case .importLines(let plan):
-            for batch in plan.batches { batch.operation.name(in: &items, most: Self.mostItems) }
+            for batch in plan.batches { batch.operation.collectNames(into: &items, limit: Self.maxItems) }
         case .message(let plan): items = plan.names.map { Array($0.utf8) }
         case .messages(let plans, _):
-            items = plans.prefix(Self.mostItems).flatMap { $0.names.map { Array($0.utf8) } }
+            items = plans.prefix(Self.maxItems).flatMap { $0.names.map { Array($0.utf8) } }
         default: break
         }
-        return Array(items.prefix(Self.mostItems))
+        return Array(items.prefix(Self.maxItems))
     }
 }
 
 extension Store.Operation {
-    fileprivate func name(in items: inout [[UInt8]], most: Int) {
-        guard items.count < most else { return }
+    fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
+        guard items.count < maximum else { return }
         switch self {
-        case .batch(let puts, _): items += puts.prefix(most).map(\.key)
-        case .transaction(let transaction): transaction.name(in: &items, most: most)
+        case .batch(let puts, _): items += puts.prefix(maximum).map(\.key)
+        case .transaction(let transaction): transaction.collectNames(into: &items, limit: maximum)
         case .coordinate: if let add = action as? AddTask { items.append(Array(add.task.kind.utf8)) }
-        case .typed(_, let operation), .fenced(_, let operation): operation.name(in: &items, most: most)
+        case .typed(_, let operation), .fenced(_, let operation):
+            operation.collectNames(into: &items, limit: maximum)
         default: break
         }
     }
@@ -133,15 +134,15 @@ extension Store.Operation {
 
 extension Transaction {
     /// Collects the keys and queues that either branch may change.
-    fileprivate func name(in items: inout [[UInt8]], most: Int) {
-        for step in then + (otherwise ?? []) where items.count < most {
+    fileprivate func collectNames(into items: inout [[UInt8]], limit maximum: Int) {
+        for step in then + (otherwise ?? []) where items.count < maximum {
             switch step {
             case .put(let key, _, _), .leasedPut(let key, _, _, _), .delete(let key, _),
                 .increment(let key, _):
                 items.append(key)
             case .deleteRange(let range): items.append(range.start)
             case .enqueue(let queue, _), .acknowledge(let queue, _): items.append(Array(queue.utf8))
-            case .transaction(let nested): nested.name(in: &items, most: most)
+            case .transaction(let nested): nested.collectNames(into: &items, limit: maximum)
             case .get, .list: break
             }
         }
@@ -150,7 +151,7 @@ extension Transaction {
 
 extension Parameter {
     /// The parameters that are recorded. They identify resources and never contain values or secrets.
-    fileprivate static let told: [Parameter] = [
+    fileprivate static let audited: [Parameter] = [
         .prefix, .start, .end, .all, .op, .revision, .keep, .enabled, .to, .id, .name, .lease, .owner,
         .candidate, .member, .worker, .ack,
     ]
@@ -158,7 +159,7 @@ extension Parameter {
 
 // MARK: - Rendering
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders a record as a stream item or as a line of the audit file.
     public func line(of record: AuditRecord, _ format: WatchFormat) -> [UInt8] {
         let line = watchLine("request", format) { write(record, to: &$0) }
@@ -166,7 +167,7 @@ extension NativeAPI {
     }
 
     /// Renders the audit file line that reports `count` dropped records before it.
-    public func lineOfLost(_ count: UInt64, at time: WallTime) -> [UInt8] {
+    public func lostRecordsLine(_ count: UInt64, at time: WallTime) -> [UInt8] {
         watchLine("lost", .lines) { json in
             json.field("lost", count)
             json.field("node", settings.nodeName)
@@ -179,8 +180,8 @@ extension NativeAPI {
         json.field("id", record.id.description)
         json.field("time", record.time.rfc3339)
         json.field("node", settings.nodeName)
-        json.field("user", record.who?.user)
-        if let token = record.who?.token { json.field("token", token) }
+        json.field("user", record.principal?.user)
+        if let token = record.principal?.token { json.field("token", token) }
         if let name = record.certificate { json.field("certificate", name) }
         json.field("address", record.address)
         json.field("method", request.method.name.description)
@@ -196,7 +197,7 @@ extension NativeAPI {
         json.field("status", record.status.map { UInt64($0) })
         if let problem = record.problem { json.field("problem", problem.name) }
         if let id = record.requestID { json.field("request_id", id.description) }
-        if record.more > 0 { json.field("more", record.more) }
+        if record.suppressedCount > 0 { json.field("more", record.suppressedCount) }
     }
 
     /// Returns the resource name in the path, or the whole path if no route matched. The name is
@@ -210,13 +211,13 @@ extension NativeAPI {
 
     private func writeParameters(of request: AuditedRequest, to json: inout JSONWriter) {
         guard !request.query.isEmpty, let entry = request.route?.entry,
-            let given = try? Parameters(request.query, of: entry)
+            let parameters = try? Parameters(request.query, of: entry)
         else { return }
-        let told = Parameter.told.compactMap { name in given[name].map { (name, $0) } }
-        guard !told.isEmpty else { return }
+        let audited = Parameter.audited.compactMap { name in parameters[name].map { (name, $0) } }
+        guard !audited.isEmpty else { return }
         json.name("parameters")
         json.beginObject()
-        for (name, value) in told { json.bytesField(name.rawValue, value) }
+        for (name, value) in audited { json.bytesField(name.rawValue, value) }
         json.endObject()
     }
 }

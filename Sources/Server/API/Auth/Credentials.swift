@@ -10,35 +10,35 @@ package enum Credentials: Sendable {
     /// No credentials.
     case none
     /// A bearer token's ID and secret.
-    case token(id: String, secret: Sealed)
+    case token(id: String, secret: Redacted)
     /// A user name and password.
-    case password(user: String, Sealed)
+    case password(user: String, Redacted)
     /// Credentials that cannot be parsed.
-    case unreadable
+    case malformed
 }
 
 /// The text format of a token: `parley-<id>-<secret>`.
-package enum TokenText {
+package enum TokenFormat {
     package static func text(id: String, secret: String) -> String { "parley-\(id)-\(secret)" }
 
-    private static let start = Array("parley-".utf8)
+    private static let prefix = Array("parley-".utf8)
 
     /// Parses bytes directly because this runs for every request, and splitting a `String` is ten times
     /// slower.
-    fileprivate static func read(_ text: ArraySlice<UInt8>) -> Credentials {
-        guard text.starts(with: start) else { return .unreadable }
-        let rest = text.dropFirst(start.count)
+    fileprivate static func parse(_ text: ArraySlice<UInt8>) -> Credentials {
+        guard text.starts(with: prefix) else { return .malformed }
+        let rest = text.dropFirst(prefix.count)
         let dash = UInt8(ascii: "-")
-        guard let end = rest.firstIndex(of: dash) else { return .unreadable }
+        guard let end = rest.firstIndex(of: dash) else { return .malformed }
         let (id, secret) = (rest[..<end], rest[(end + 1)...])
-        guard !id.isEmpty, !secret.isEmpty, !secret.contains(dash) else { return .unreadable }
-        return .token(id: String(decoding: id, as: UTF8.self), secret: Sealed(Array(secret)))
+        guard !id.isEmpty, !secret.isEmpty, !secret.contains(dash) else { return .malformed }
+        return .token(id: String(decoding: id, as: UTF8.self), secret: Redacted(Array(secret)))
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Returns the credentials in the `Authorization` header, or in the body of a login request.
-    package func credentials(of request: HTTP.Request, on route: RoutePlace) -> Credentials {
+    package func credentials(of request: HTTP.Request, on route: RouteIndex) -> Credentials {
         let found = credentials(inHeadOf: request)
         if case .none = found, route.entry.name == Self.login { return credentials(inLogin: request) }
         return found
@@ -47,20 +47,21 @@ extension NativeAPI {
     /// The credentials in `Authorization`.
     package func credentials(inHeadOf request: HTTP.Request) -> Credentials {
         guard let field = request.field("authorization") else { return .none }
-        guard let space = field.firstIndex(of: UInt8(ascii: " ")) else { return .unreadable }
+        guard let space = field.firstIndex(of: UInt8(ascii: " ")) else { return .malformed }
         let rest = field[space...].drop { $0 == UInt8(ascii: " ") }
         switch String(decoding: field[..<space], as: UTF8.self).lowercased() {
-        case "bearer": return TokenText.read(rest)
+        case "bearer": return TokenFormat.parse(rest)
         case "basic":
             // Reuse the JSON reader's Base64 decoder (RFC 7617, section 2).
             var reader = try? JSONReader([0x22] + rest + [0x22])
             guard let bytes = try? reader?.base64(), let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
             else {
-                return .unreadable
+                return .malformed
             }
             return .password(
-                user: String(decoding: bytes[..<colon], as: UTF8.self), Sealed(Array(bytes[(colon + 1)...])))
-        default: return .unreadable
+                user: String(decoding: bytes[..<colon], as: UTF8.self), Redacted(Array(bytes[(colon + 1)...]))
+            )
+        default: return .malformed
         }
     }
 
@@ -72,7 +73,8 @@ extension NativeAPI {
 
     /// Rejects a large body on the routes that have to parse it before the client is known.
     func limitAnonymousBody(of request: HTTP.Request, on entry: RouteEntry) throws(Problem) {
-        guard request.body.count > Self.maxAnonymousBody, entry.demand == .nothing || entry.name == Self.login
+        guard request.body.count > Self.maxAnonymousBody,
+            entry.authorization == .anonymous || entry.name == Self.login
         else { return }
         throw Problem(
             .contentTooLarge, "the body of \(entry.pattern) must be at most \(Self.maxAnonymousBody) bytes")
@@ -80,12 +82,12 @@ extension NativeAPI {
 
     /// Whether the route serves this method without credentials. Load balancers check `HEAD /leader`, which
     /// has no body and shows less than `/health`.
-    package static func isPublic(_ method: HTTP.Method, _ route: RoutePlace) -> Bool {
-        route.entry.demand == .nothing || method == .head && route == RouteID.leader.place
+    package static func isPublic(_ method: HTTP.Method, _ route: RouteIndex) -> Bool {
+        route.entry.authorization == .anonymous || method == .head && route == RouteID.leader.index
     }
 
     /// Returns the request's timeout without reading its body.
-    package func timeout(of request: HTTP.Request, on route: RoutePlace) -> Instant.Span {
+    package func timeout(of request: HTTP.Request, on route: RouteIndex) -> Instant.TimeAmount {
         (try? timeout(Parameters(request.query, of: route.entry))) ?? settings.limits.timeout
     }
 
@@ -94,7 +96,7 @@ extension NativeAPI {
             let json = try? JSONValue(parsing: request.body),
             let user = json["user"]?.string, let password = json["password"]?.string
         else { return .none }
-        return .password(user: user, Sealed(Array(password.utf8)))
+        return .password(user: user, Redacted(Array(password.utf8)))
     }
 
     /// Returns the response preferences needed to render a rejection.

@@ -11,37 +11,37 @@ public struct SecretPlan: Sendable {
         /// The authenticated caller, if any.
         package var caller: Principal?
         /// The hash of the new password.
-        package var password: Sealed?
+        package var password: Redacted?
         /// The new token's ID and secret, and the digest that is stored to verify it.
-        package var token: (id: String, secret: String, digest: Sealed)?
+        package var token: (id: String, secret: String, digest: Redacted)?
         package init() {}
     }
 
     /// The password that a request sets.
     enum Password {
         /// A plaintext password that the node must hash.
-        case plain(Sealed)
+        case plain(Redacted)
         /// A hash that the client computed.
-        case hashed(PasswordForm)
+        case hashed(PasswordHash)
     }
 
     /// The password to hash; nil if there is none.
-    package private(set) var password: Sealed?
+    package private(set) var password: Redacted?
     /// Whether the write stores a hash that is more expensive to verify than the default. Any client can make
     /// a node verify it, so only an administrator may store one.
     private(set) var importsCostlyHash = false
     /// Whether a token must be generated.
-    package let makesToken: Bool
+    package let createsToken: Bool
     /// The client's response preferences.
     package let traits: RequestTraits
     /// Builds the write from the generated secrets.
     package let write: @Sendable (Secrets) throws(Problem) -> WritePlan
 
     init(
-        password: Password?, makesToken: Bool, traits: RequestTraits,
+        password: Password?, createsToken: Bool, traits: RequestTraits,
         write: @escaping @Sendable (Secrets) throws(Problem) -> WritePlan
     ) {
-        (self.makesToken, self.traits, self.write) = (makesToken, traits, write)
+        (self.createsToken, self.traits, self.write) = (createsToken, traits, write)
         switch password {
         case .plain(let password): self.password = password
         case .hashed(let hash): importsCostlyHash = hash.isCostly
@@ -53,25 +53,28 @@ public struct SecretPlan: Sendable {
 extension RouteEntry {
     /// Defines a route that sets a password or creates a token.
     static func secret<A: Action>(
-        _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand, _: A.Type,
-        makesToken: Bool,
-        told: @escaping @Sendable (Reply<A>, SecretPlan.Secrets) -> Telling,
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _: A.Type,
+        createsToken: Bool,
+        render: @escaping @Sendable (Reply<A>, SecretPlan.Secrets) -> ResponseBody,
         _ read:
-            @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> (
+            @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> (
                 password: SecretPlan.Password?, action: @Sendable (SecretPlan.Secrets) -> A
             )
     ) -> RouteEntry {
-        RouteEntry(name, method, pattern, demand, Parameter.routing) { api, asked throws(Problem) in
+        RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in
             // A replayed response could not include the secret, and a hash of the request would be stored.
-            guard asked.request.field("idempotency-key") == nil else {
+            guard request.http.field("idempotency-key") == nil else {
                 throw Problem(.badRequest, "\(method.name) \(pattern) does not support Idempotency-Key")
                     .with("header", .text("Idempotency-Key"))
             }
-            let said = try read(api, asked)
+            let parsed = try read(api, request)
             return .secret(
-                SecretPlan(password: said.password, makesToken: makesToken, traits: asked.traits) {
+                SecretPlan(password: parsed.password, createsToken: createsToken, traits: request.traits) {
                     secrets throws(Problem) in
-                    try plan(said.action(secrets), method, asked, api, mayHold: false) { told($0, secrets) }
+                    try plan(parsed.action(secrets), method, request, api, allowsHold: false) {
+                        render($0, secrets)
+                    }
                 })
         }
     }

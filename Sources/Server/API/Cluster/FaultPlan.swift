@@ -10,15 +10,15 @@ public struct FaultPlan: Sendable {
         /// List the active faults.
         case list
         /// Inject a link fault. `*` means every node. Without a seed, the node picks one.
-        case link(from: String, to: String, LinkEffect, hasSeed: Bool, ttl: Instant.Span)
+        case link(from: String, to: String, LinkEffect, hasSeed: Bool, ttl: Instant.TimeAmount)
         /// Partition the nodes into groups. Unlisted nodes form one more group.
-        case groups([[String]], bridge: [String], ttl: Instant.Span)
+        case groups([[String]], bridge: [String], ttl: Instant.TimeAmount)
         /// Block traffic in one direction.
-        case oneWay(from: [String], to: [String], ttl: Instant.Span)
+        case oneWay(from: [String], to: [String], ttl: Instant.TimeAmount)
         /// Pause a node.
-        case pause(String, Instant.Span)
+        case pause(String, Instant.TimeAmount)
         /// Add latency to a node's log writes.
-        case slowDisk(String, Instant.Span, ttl: Instant.Span)
+        case slowDisk(String, Instant.TimeAmount, ttl: Instant.TimeAmount)
         /// Remove the fault with this ID, or all faults if it is nil.
         case heal(String?)
     }
@@ -44,7 +44,7 @@ public struct FaultStatus: Sendable {
             /// A node is paused.
             case pause(String)
             /// A node's log writes are delayed by this much.
-            case slowDisk(String, Instant.Span)
+            case slowDisk(String, Instant.TimeAmount)
         }
 
         package var id: String
@@ -52,16 +52,17 @@ public struct FaultStatus: Sendable {
         /// The expiry time, by this node's clock.
         public var expires: WallTime
         /// The time until the fault expires.
-        public var left: Instant.Span
+        public var remaining: Instant.TimeAmount
         /// How often the fault took effect on this node.
         public var hits: FaultHits
 
         /// Creates an item.
-        public init(id: String, kind: Kind, expires: WallTime, left: Instant.Span, hits: FaultHits) {
+        public init(id: String, kind: Kind, expires: WallTime, remaining: Instant.TimeAmount, hits: FaultHits)
+        {
             self.id = id
             self.kind = kind
             self.expires = expires
-            self.left = left
+            self.remaining = remaining
             self.hits = hits
         }
     }
@@ -75,7 +76,7 @@ public struct FaultStatus: Sendable {
     /// After a change, the nodes that did not respond. They may have applied it.
     public var unreachable: [String] = []
     /// After a change, the nodes that rejected it, for example because they run without `--enable-faults`.
-    public var refused: [String] = []
+    public var rejectedBy: [String] = []
     /// Whether the fault is new rather than a replacement.
     public var isNew = false
     /// The IDs of the removed faults.

@@ -20,23 +20,23 @@ package struct MembershipRequest: Sendable {
     /// The members whose role the request set, each with that role.
     package let targets: [ClusterMember]
     /// How long the response may wait, from the start of the request.
-    package let wait: Instant.Span
+    package let wait: Instant.TimeAmount
     /// Whether to wait for a new voter that is not running. A joining node starts only after its response.
     package let waitsForAbsentVoters: Bool
 
     /// Returns nil unless `plan` is a membership change and `outcome` accepted it.
     package init?(_ plan: WritePlan, _ outcome: Outcome) {
-        guard case .act(let form) = plan.form, let change = plan.membershipChange else { return nil }
+        guard case .act(let form) = plan.responseKind, let change = plan.membershipChange else { return nil }
         var outcome = outcome
         if case .replayed(let first, _) = outcome { outcome = first }
         guard case .coordinated(.done(let result)) = outcome, let list = result.value as? ClusterMembers
         else { return nil }
-        let names = Set(change.wishes.filter { $0.part != nil || $0.presence != .known }.map(\.name))
+        let names = Set(change.specs.filter { $0.role != nil || $0.presence != .known }.map(\.name))
         listVersion = list.version
-        targets = list.all.filter { change.isWhole || names.contains($0.name) }
+        targets = list.all.filter { change.removesUnlisted || names.contains($0.name) }
         wait = form.membershipWait ?? plan.timeout
         waitsForAbsentVoters =
-            form.membershipWait != nil || !change.wishes.contains { $0.presence != .known && $0.url != nil }
+            form.membershipWait != nil || !change.specs.contains { $0.presence != .known && $0.url != nil }
     }
 }
 

@@ -18,7 +18,7 @@ public struct NodeStatus: Sendable {
     /// The format level that all members support.
     public var level = FormatLevel.first
     /// The members that prevent an upgrade to the newest format level that this node supports.
-    public var holdingLevelBack: [String] = []
+    public var membersBlockingUpgrade: [String] = []
     /// This node's Raft role.
     public var role = Role.follower
     /// The current term.
@@ -26,13 +26,13 @@ public struct NodeStatus: Sendable {
     /// The name of the node that this node voted for in the current term.
     public var votedFor: String?
     /// The current leader, if known.
-    public var leader: AnswerContext.Leader?
+    public var leader: ResponseContext.Leader?
     /// Why this node has no quorum; nil if it has one.
     public var quorumFailure: String?
     /// The time at which this node learned of the current leader.
     public var leaderSince: WallTime?
     /// How long the process has run.
-    public var uptime = Instant.Span.zero
+    public var uptime = Instant.TimeAmount.zero
     /// The last entry that is known to be committed.
     public var commitIndex = LogIndex.zero
     /// The last entry that was applied.
@@ -60,21 +60,21 @@ public struct NodeStatus: Sendable {
     /// The node's memory limit, in bytes.
     public var memoryLimit = 0
     /// The time since this node last knew that it was up to date.
-    public var lag = Instant.Span.zero
+    public var lag = Instant.TimeAmount.zero
     /// Whether the disk has too little free space for writes.
-    public var isShortOfSpace = false
+    public var isLowOnDiskSpace = false
     /// Warnings for the operator that do not fail a check.
-    public var notes: [String] = []
+    public var warnings: [String] = []
     /// Whether the node is stopping.
     public var isShuttingDown = false
     /// The heartbeat interval.
-    public var heartbeatInterval = Instant.Span.zero
+    public var heartbeatInterval = Instant.TimeAmount.zero
     /// The shortest election timeout.
-    public var electionTimeoutLeast = Instant.Span.zero
+    public var minElectionTimeout = Instant.TimeAmount.zero
     /// The longest election timeout.
-    public var electionTimeoutMost = Instant.Span.zero
+    public var maxElectionTimeout = Instant.TimeAmount.zero
     /// The time until Raft's next deadline.
-    public var deadlineIn: Instant.Span?
+    public var deadlineIn: Instant.TimeAmount?
     /// The target of a leadership transfer in progress.
     public var transferTarget: String?
     /// The names of the voters.
@@ -92,13 +92,13 @@ public struct NodeStatus: Sendable {
     /// The messages in the requested inbox.
     public var inboxItems: [InboxItem] = []
     /// The node that hosts the requested participant's inbox and state.
-    public var whereabouts = Whereabouts.here
+    public var participantLocation = ParticipantLocation.local
     /// The requested participant's published state, if any.
     public var participantState: ParticipantState?
     /// The reason why the participant's state at the requested time is unknown.
-    public var pastGap: PastGap?
+    public var pastGap: PastStateError?
     /// The result of the requested step.
-    public var step: Result<StepOutcome, StepObstacle>?
+    public var step: Result<StepOutcome, StepError>?
     /// The requested global snapshot.
     public var snapshot: GlobalSnapshot?
     /// The number of messages that an acknowledgement removed.
@@ -128,7 +128,7 @@ extension NodeStatus {
         /// A member's role in the Raft configuration.
         public enum Role: String, Sendable { case voter, learner }
         /// A member's liveness.
-        public enum Alive: String, Sendable { case alive, suspect, dead }
+        public enum Liveness: String, Sendable { case alive, suspect, dead }
         /// A member's health, combining liveness and replication lag.
         public enum Health: String, Sendable { case ok, behind, suspect, dead }
 
@@ -138,7 +138,7 @@ extension NodeStatus {
         /// The member's role in the Raft configuration.
         public var role = Role.voter
         /// The member's target role while a membership change is pending: `voter`, `learner` or `gone`.
-        public var wanted: String?
+        public var targetRole: String?
         /// The member's Raft role, as far as this node knows.
         public var state = NodeStatus.Role.follower
         /// The member's client URL.
@@ -152,15 +152,15 @@ extension NodeStatus {
         /// The replication lag, in entries.
         public var lagEntries: UInt64?
         /// An upper bound on the staleness of the member's state.
-        public var lag: Instant.Span?
+        public var lag: Instant.TimeAmount?
         /// The round-trip time.
-        public var roundTrip: Instant.Span?
+        public var roundTrip: Instant.TimeAmount?
         /// The time since the last message from the member.
-        public var lastContact: Instant.Span?
+        public var lastContact: Instant.TimeAmount?
         /// The member's software version.
         public var version: String?
         /// The member's liveness.
-        public var alive = Alive.alive
+        public var alive = Liveness.alive
         /// Whether the member lacks entries that were committed a while ago, or cannot vote.
         public var isBehind = false
 
@@ -189,7 +189,7 @@ extension NodeStatus {
         /// The link state, such as `up` or `down`.
         public var state: String
         /// The round-trip time.
-        public var roundTrip: Instant.Span?
+        public var roundTrip: Instant.TimeAmount?
         /// Messages handed to the transport.
         public var sent: UInt64 = 0
         /// Messages received.
@@ -201,19 +201,19 @@ extension NodeStatus {
         /// Messages waiting to be sent.
         public var queued = 0
         /// The statistics of the datagram link.
-        public var ladder: Ladder?
+        public var datagramStats: DatagramStats?
 
         /// The statistics of a datagram link.
-        public struct Ladder: Sendable {
+        public struct DatagramStats: Sendable {
             /// Whether the peer's current process has responded to this one.
             public var isConnected: Bool
             /// The time from sending a message to its acknowledgement.
-            public var roundTrip: Instant.Span?
+            public var roundTrip: Instant.TimeAmount?
             /// The counters for each delivery guarantee.
             public var counters: LinkCounters
 
             /// Creates the statistics.
-            public init(isConnected: Bool, roundTrip: Instant.Span?, counters: LinkCounters) {
+            public init(isConnected: Bool, roundTrip: Instant.TimeAmount?, counters: LinkCounters) {
                 self.isConnected = isConnected
                 self.roundTrip = roundTrip
                 self.counters = counters
@@ -323,7 +323,7 @@ public enum TransferOutcome: Sendable, Equatable {
     /// No member has that name.
     case unknownMember(String)
     /// The member cannot become the leader now, for the given reason.
-    case refused(String)
+    case rejected(String)
     /// The transfer timed out, but may still complete.
     case timedOut
 }
@@ -335,11 +335,11 @@ public struct ClockStatus: Sendable {
     /// The machine's monotonic clock.
     public var monotonic: Instant
     /// The kernel's bound on the wall clock's error (NTP, RFC 5905); nil if the clock is not synchronized.
-    public var errorBound: Instant.Span?
+    public var errorBound: Instant.TimeAmount?
     /// The logical clocks after the requested operation.
     public var stamp: Stamp
     /// The reason why the logical clocks were not updated.
-    public var refusal: ClockError?
+    public var rejection: ClockError?
     /// Each node's clock offset estimates, this node first. Nodes that have not reported yet are omitted.
     public var rows: [Row] = []
     /// The time interval on which a majority of the nodes' clocks agree.
@@ -353,11 +353,12 @@ public struct ClockStatus: Sendable {
         /// How far each other clock is ahead of this node's, and the error bound, in microseconds.
         public var offsets: [(name: String, estimate: Int64, error: Int64)]
         /// The age of the report.
-        public var age: Instant.Span
+        public var age: Instant.TimeAmount
 
         /// Creates a row.
-        public init(name: String, offsets: [(name: String, estimate: Int64, error: Int64)], age: Instant.Span)
-        {
+        public init(
+            name: String, offsets: [(name: String, estimate: Int64, error: Int64)], age: Instant.TimeAmount
+        ) {
             self.name = name
             self.offsets = offsets
             self.age = age
@@ -365,7 +366,7 @@ public struct ClockStatus: Sendable {
     }
 
     /// Creates a status from the node's own clocks.
-    public init(wall: WallTime, monotonic: Instant, errorBound: Instant.Span?, stamp: Stamp) {
+    public init(wall: WallTime, monotonic: Instant, errorBound: Instant.TimeAmount?, stamp: Stamp) {
         self.wall = wall
         self.monotonic = monotonic
         self.errorBound = errorBound

@@ -5,18 +5,18 @@ public import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
-    func clockQuestion(_ route: RouteID, _ asked: Asked) throws(Problem) -> ClockQuestion {
+extension HTTPAPI {
+    func clockQuery(_ route: RouteID, _ request: RequestContext) throws(Problem) -> ClockQuery {
         switch route {
         case .clock: return .read
-        case .clockNow: return .now(uncertainty: try asked.parameters.flag(.uncertainty))
+        case .clockNow: return .now(uncertainty: try request.parameters.flag(.uncertainty))
         case .clockSkew: return .skew
         case .tickClock: return .tick
         case .observeClock:
-            try expectJSON(asked.request)
+            try expectJSON(request.http)
             var fields = StampFields()
             do {
-                var reader = try JSONReader(asked.request.body)
+                var reader = try JSONReader(request.http.body)
                 try fields.read(&reader)
                 try reader.finish()
             } catch { throw Problem(reading: error) }
@@ -26,13 +26,13 @@ extension NativeAPI {
     }
 
     /// Compares two timestamps from the request body without reading any clock.
-    func compareClocks(_ asked: Asked) throws(Problem) -> HTTP.Response {
+    func compareClocks(_ request: RequestContext) throws(Problem) -> HTTP.Response {
         // The comparison never waits, but the timeout is still accepted and validated.
-        _ = try timeout(asked.parameters)
-        try expectJSON(asked.request)
+        _ = try timeout(request.parameters)
+        try expectJSON(request.http)
         var stamps: [String: StampFields] = [:]
         do {
-            var reader = try JSONReader(asked.request.body)
+            var reader = try JSONReader(request.http.body)
             try reader.beginObject()
             while let name = try reader.nextName() {
                 guard name == "a" || name == "b" else {
@@ -44,14 +44,14 @@ extension NativeAPI {
             }
             try reader.finish()
         } catch { throw Problem(reading: error) }
-        guard let one = stamps["a"], let two = stamps["b"] else {
+        guard let first = stamps["a"], let second = stamps["b"] else {
             throw StampFields.missing(stamps["a"] == nil ? "a" : "b")
         }
-        guard let (order, kind) = try one.stamp(named: "a").compared(with: two.stamp(named: "b")) else {
+        guard let (order, kind) = try first.stamp(named: "a").compared(with: second.stamp(named: "b")) else {
             throw Problem(.invalid, "a and b have no clock in common")
                 .with("errors", .errors([.init(field: "b", message: "has no clock in common with a")]))
         }
-        return document(asked) { json in
+        return document(request) { json in
             json.beginObject()
             json.field("order", order.rawValue)
             json.field("by", kind.rawValue)
@@ -62,9 +62,9 @@ extension NativeAPI {
 
 // MARK: - The Parley-Clock header
 
-extension NativeAPI {
+extension HTTPAPI {
     /// The result of parsing a request's `Parley-Clock` header.
-    public enum CarriedTime: Sendable {
+    public enum ClockHeader: Sendable {
         /// The header is absent.
         case none
         /// The header's timestamp.
@@ -74,7 +74,7 @@ extension NativeAPI {
     }
 
     /// Parses `Parley-Clock`, the client's hybrid logical time when it sent the request.
-    public func clock(of request: HTTP.Request) -> CarriedTime {
+    public func clock(of request: HTTP.Request) -> ClockHeader {
         // Almost every request returns here.
         guard let text = request.field("parley-clock") else { return .none }
         if request.fields(named: "parley-clock").count == 1, let time = HybridTime(Array(text)) {
@@ -89,7 +89,7 @@ extension NativeAPI {
             '\(readable(text))'
             """
         ).with("header", .text("Parley-Clock"))
-        return .malformed(early(problem, traits: traits))
+        return .malformed(earlyResponse(problem, traits: traits))
     }
 
     /// Adds the node's hybrid logical time to the response.
@@ -98,13 +98,13 @@ extension NativeAPI {
     }
 
     /// Returns the response to a request whose timestamp was rejected. The request had no effect.
-    public func refuse(
-        _ request: HTTP.Request, _ refusal: ClockError, context: AnswerContext
+    public func reject(
+        _ request: HTTP.Request, _ rejection: ClockError, context: ResponseContext
     ) -> HTTP.Response {
         var traits = RequestTraits()
         traits.read(from: request)
         return problem(
-            Self.problem(refusal).with("header", .text("Parley-Clock")), traits: traits, context: context)
+            Self.problem(rejection).with("header", .text("Parley-Clock")), traits: traits, context: context)
     }
 }
 
@@ -140,7 +140,7 @@ private struct StampFields {
                 throw Problem.invalid("vector", "has a process name that is empty or longer than 256 bytes")
             }
             counts[name] = try reader.uint64()
-            guard counts.count <= VectorTime.most else { throw tooMany }
+            guard counts.count <= VectorTime.maxProcesses else { throw tooMany }
         }
         guard let vector = VectorTime(counts) else { throw tooMany }
         return vector
@@ -158,14 +158,14 @@ private struct StampFields {
     }
 
     private static var tooMany: Problem {
-        .invalid("vector", "names more than \(VectorTime.most) processes")
+        .invalid("vector", "names more than \(VectorTime.maxProcesses) processes")
     }
 }
 
 extension HybridTime {
     /// Parses the format of ``text``; returns nil for anything else.
     init?(_ text: [UInt8]) {
-        guard text.count == 29, text[24] == UInt8(ascii: "/"), let wall = parseInstant(Array(text[..<24])),
+        guard text.count == 29, text[24] == UInt8(ascii: "/"), let wall = parseTimestamp(Array(text[..<24])),
             let counter = UInt16(String(decoding: text[25...], as: UTF8.self), radix: 16)
         else { return nil }
         self.init(wall, counter)

@@ -5,51 +5,51 @@ import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
-    func planFault(_ route: RouteID, _ asked: Asked) throws(Problem) -> FaultPlan {
+extension HTTPAPI {
+    func planFault(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan {
         // The change reaches the nodes within two seconds, but the timeout is still accepted and validated.
-        _ = try timeout(asked.parameters)
-        return FaultPlan(action: try action(route, asked), traits: asked.traits)
+        _ = try timeout(request.parameters)
+        return FaultPlan(action: try action(route, request), traits: request.traits)
     }
 
-    private func action(_ route: RouteID, _ asked: Asked) throws(Problem) -> FaultPlan.Action {
+    private func action(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan.Action {
         switch route {
         case .listFaults: return .list
         case .healFaults: return .heal(nil)
-        case .healFault: return .heal(try asked.name("fault id"))
+        case .healFault: return .heal(try request.name("fault id"))
         case .pauseNode:
-            let span = try length(.for, asked, atMost: FaultTable.longestPause)
-            return .pause(try asked.name("node name"), span)
+            let duration = try requiredDuration(.for, request, atMost: FaultTable.maxPause)
+            return .pause(try request.name("node name"), duration)
         case .slowDisk:
-            let delay = try length(.delay, asked, atMost: FaultDelay.most)
-            return .slowDisk(try asked.name("node name"), delay, ttl: try ttl(asked, nil))
-        case .partition: return try partition(asked)
+            let delay = try requiredDuration(.delay, request, atMost: FaultDelay.limit)
+            return .slowDisk(try request.name("node name"), delay, ttl: try ttl(request, nil))
+        case .partition: return try partition(request)
         case .setLinkFault:
-            let from = try asked.name("sender name")
-            let to = try asked.secondName("recipient name")
+            let from = try request.name("sender name")
+            let to = try request.secondName("recipient name")
             guard from != to || from == "*" else {
                 throw Problem.invalid(
                     "to", "must differ from the sender, because a node has no link to itself")
             }
-            try expectJSON(asked.request)
+            try expectJSON(request.http)
             var fields = LinkFields()
-            do { try fields.read(asked.request.body) } catch { throw Problem(reading: error) }
-            guard fields.effect.acts else {
+            do { try fields.read(request.http.body) } catch { throw Problem(reading: error) }
+            guard fields.effect.hasEffect else {
                 throw Problem.invalid(
                     "drop", "or another effect is required: set drop, delay_ms, duplicate, reorder or block"
                 )
             }
             return .link(
-                from: from, to: to, fields.effect, hasSeed: fields.hasSeed, ttl: try ttl(asked, fields.ttl))
+                from: from, to: to, fields.effect, hasSeed: fields.hasSeed, ttl: try ttl(request, fields.ttl))
         default: preconditionFailure("\(route) is not a fault route")
         }
     }
 
-    private func partition(_ asked: Asked) throws(Problem) -> FaultPlan.Action {
-        try expectJSON(asked.request)
+    private func partition(_ request: RequestContext) throws(Problem) -> FaultPlan.Action {
+        try expectJSON(request.http)
         var fields = PartitionFields()
-        do { try fields.read(asked.request.body) } catch { throw Problem(reading: error) }
-        let ttl = try ttl(asked, fields.ttl)
+        do { try fields.read(request.http.body) } catch { throw Problem(reading: error) }
+        let ttl = try ttl(request, fields.ttl)
         if let from = fields.from, let to = fields.to {
             guard fields.groups == nil, fields.bridge == nil else {
                 throw Problem.invalid("groups", "cannot be combined with from and to")
@@ -75,53 +75,56 @@ extension NativeAPI {
     }
 
     /// Returns the fault's TTL, from the query or the body.
-    private func ttl(_ asked: Asked, _ given: Instant.Span?) throws(Problem) -> Instant.Span {
-        guard let given else { return try length(.ttl, asked, atMost: FaultTable.longest) }
-        guard asked.parameters[.ttl] == nil else {
+    private func ttl(_ request: RequestContext, _ value: Instant.TimeAmount?) throws(Problem)
+        -> Instant.TimeAmount
+    {
+        guard let value else { return try requiredDuration(.ttl, request, atMost: FaultTable.maxDuration) }
+        guard request.parameters[.ttl] == nil else {
             throw Problem(.badRequest, "ttl is given twice, in the query and in the body")
                 .with("parameter", .text("ttl"))
         }
-        return try bounded(given, "ttl", FaultTable.longest)
+        return try bounded(value, "ttl", FaultTable.maxDuration)
     }
 
-    private func length(
-        _ name: Parameter, _ asked: Asked, atMost most: Instant.Span
-    ) throws(Problem) -> Instant.Span {
-        let any = Instant.Span(nanoseconds: .max)
-        guard let span = try asked.parameters.span(name, most: any, orZero: false) else {
+    private func requiredDuration(
+        _ name: Parameter, _ request: RequestContext, atMost maximum: Instant.TimeAmount
+    ) throws(Problem) -> Instant.TimeAmount {
+        let any = Instant.TimeAmount(nanoseconds: .max)
+        guard let duration = try request.parameters.duration(name, maximum: any, orZero: false) else {
             throw Problem.invalid(
                 name.rawValue,
-                "is required for every fault; the maximum is \(most.milliseconds / 1000)s")
+                "is required for every fault; the maximum is \(maximum.milliseconds / 1000)s")
         }
-        return try bounded(span, name.rawValue, most)
+        return try bounded(duration, name.rawValue, maximum)
     }
 
     private func bounded(
-        _ span: Instant.Span, _ name: String, _ most: Instant.Span
-    ) throws(Problem) -> Instant.Span {
-        guard span > .zero, span <= most else {
-            throw Problem.invalid(name, "must be greater than zero and at most \(most.milliseconds / 1000)s")
+        _ duration: Instant.TimeAmount, _ name: String, _ maximum: Instant.TimeAmount
+    ) throws(Problem) -> Instant.TimeAmount {
+        guard duration > .zero, duration <= maximum else {
+            throw Problem.invalid(
+                name, "must be greater than zero and at most \(maximum.milliseconds / 1000)s")
         }
-        return span
+        return duration
     }
 }
 
 /// Parses a duration in a body: `"60s"`, or a number of seconds.
-private func span(_ reader: inout JSONReader, named name: String) throws -> Instant.Span {
+private func parseDuration(_ reader: inout JSONReader, named name: String) throws -> Instant.TimeAmount {
     let text = try reader.peek() == .string ? try reader.bytes() : Array("\(try reader.uint64())".utf8)
-    guard let span = parseSpan(text) else {
+    guard let duration = parseDuration(text) else {
         throw Problem(
             .badDuration, "\(name) must be a duration such as 250ms, 30s or 5m, not '\(readable(text))'"
         ).with("parameter", .text(name))
     }
-    return span
+    return duration
 }
 
 /// The JSON fields of a link fault.
 private struct LinkFields {
     var effect = LinkEffect()
     var hasSeed = false
-    var ttl: Instant.Span?
+    var ttl: Instant.TimeAmount?
 
     private static let names = ["drop", "delay_ms", "duplicate", "reorder", "block", "seed", "ttl"]
 
@@ -130,16 +133,16 @@ private struct LinkFields {
         try reader.beginObject()
         while let name = try reader.nextName() {
             switch name {
-            case "drop": effect.drop = try Self.likelihood(&reader, name)
-            case "duplicate": effect.duplicate = try Self.likelihood(&reader, name)
-            case "reorder": effect.reorder = try Self.likelihood(&reader, name)
+            case "drop": effect.drop = try Self.probability(&reader, name)
+            case "duplicate": effect.duplicate = try Self.probability(&reader, name)
+            case "reorder": effect.reorder = try Self.probability(&reader, name)
             case "block": effect.blocks = try reader.bool()
             case "delay_ms": effect.delay = try Self.delay(&reader)
             case "seed":
                 effect.seed = try reader.uint64()
                 guard effect.seed < 1 << 53 else { throw Problem.invalid(name, "must be below 2^53") }
                 hasSeed = true
-            case "ttl": ttl = try span(&reader, named: name)
+            case "ttl": ttl = try parseDuration(&reader, named: name)
             case "corrupt", "bandwidth_bps":
                 guard try reader.double() == 0 else {
                     throw Problem(.notImplemented, "the member \(name) is not supported yet")
@@ -151,21 +154,21 @@ private struct LinkFields {
         try reader.finish()
     }
 
-    private static func likelihood(_ reader: inout JSONReader, _ name: String) throws -> Double {
-        let likelihood = try reader.double()
-        guard (0...1).contains(likelihood) else {
+    private static func probability(_ reader: inout JSONReader, _ name: String) throws -> Double {
+        let probability = try reader.double()
+        guard (0...1).contains(probability) else {
             throw Problem.invalid(name, "must be a probability from 0 to 1")
         }
-        return likelihood
+        return probability
     }
 
     /// Parses `{"min":20,"max":200,"dist":"uniform"}`, or a single number for a fixed delay.
     private static func delay(_ reader: inout JSONReader) throws -> FaultDelay? {
         guard try reader.peek() == .object else {
             let both = try milliseconds(&reader, "delay_ms")
-            return both == .zero ? nil : FaultDelay(least: both, greatest: both)
+            return both == .zero ? nil : FaultDelay(minimum: both, maximum: both)
         }
-        var bounds: [String: Instant.Span] = [:]
+        var bounds: [String: Instant.TimeAmount] = [:]
         var distribution = FaultDelay.Distribution.uniform
         try reader.beginObject()
         while let name = try reader.nextName() {
@@ -179,22 +182,23 @@ private struct LinkFields {
             default: throw Problem.unknownMember(name, under: "delay_ms.", among: ["min", "max", "dist"])
             }
         }
-        guard let greatest = bounds["max"] ?? bounds["min"] else {
+        guard let maximum = bounds["max"] ?? bounds["min"] else {
             throw Problem.invalid("delay_ms.max", "is missing")
         }
-        let least = bounds["min"] ?? .zero
-        guard least <= greatest else { throw Problem.invalid("delay_ms.min", "is greater than max") }
-        return greatest == .zero
-            ? nil : FaultDelay(least: least, greatest: greatest, distribution: distribution)
+        let minimum = bounds["min"] ?? .zero
+        guard minimum <= maximum else { throw Problem.invalid("delay_ms.min", "is greater than max") }
+        return maximum == .zero
+            ? nil : FaultDelay(minimum: minimum, maximum: maximum, distribution: distribution)
     }
 
-    private static func milliseconds(_ reader: inout JSONReader, _ name: String) throws -> Instant.Span {
+    private static func milliseconds(_ reader: inout JSONReader, _ name: String) throws -> Instant.TimeAmount
+    {
         let number = try reader.double()
-        let most = FaultDelay.most.milliseconds
-        guard number >= 0, number <= Double(most) else {
-            throw Problem.invalid(name, "must be from 0 to \(most)")
+        let maximum = FaultDelay.limit.milliseconds
+        guard number >= 0, number <= Double(maximum) else {
+            throw Problem.invalid(name, "must be from 0 to \(maximum)")
         }
-        return Instant.Span(nanoseconds: Int64(number * 1e6))
+        return Instant.TimeAmount(nanoseconds: Int64(number * 1e6))
     }
 }
 
@@ -204,7 +208,7 @@ private struct PartitionFields {
     var bridge: [String]?
     var from: [String]?
     var to: [String]?
-    var ttl: Instant.Span?
+    var ttl: Instant.TimeAmount?
 
     mutating func read(_ json: [UInt8]) throws {
         var reader = try JSONReader(json)
@@ -216,16 +220,16 @@ private struct PartitionFields {
                 try reader.beginArray()
                 while try reader.nextElement() {
                     groups.append(try Self.names(&reader, name))
-                    guard groups.count <= Partition.most else {
+                    guard groups.count <= Partition.maxNodes else {
                         throw Problem.invalid(name, "has too many entries")
                     }
                 }
                 guard !groups.isEmpty else { throw Problem.invalid(name, "must not be empty") }
                 self.groups = groups
-            case "bridge": bridge = try Self.names(&reader, name, orNone: true)
+            case "bridge": bridge = try Self.names(&reader, name, allowsEmpty: true)
             case "from": from = try Self.names(&reader, name)
             case "to": to = try Self.names(&reader, name)
-            case "ttl": ttl = try span(&reader, named: name)
+            case "ttl": ttl = try parseDuration(&reader, named: name)
             default: throw Problem.unknownMember(name, among: ["groups", "bridge", "from", "to", "ttl"])
             }
         }
@@ -241,16 +245,18 @@ private struct PartitionFields {
     }
 
     private static func names(
-        _ reader: inout JSONReader, _ field: String, orNone: Bool = false
+        _ reader: inout JSONReader, _ field: String, allowsEmpty: Bool = false
     ) throws -> [String] {
         guard try reader.peek() == .array else { return [try name(&reader, field)] }
         var names: [String] = []
         try reader.beginArray()
         while try reader.nextElement() {
             names.append(try name(&reader, field))
-            guard names.count <= Partition.most else { throw Problem.invalid(field, "names too many nodes") }
+            guard names.count <= Partition.maxNodes else {
+                throw Problem.invalid(field, "names too many nodes")
+            }
         }
-        guard orNone || !names.isEmpty else { throw Problem.invalid(field, "has a group without nodes") }
+        guard allowsEmpty || !names.isEmpty else { throw Problem.invalid(field, "has a group without nodes") }
         return names
     }
 }

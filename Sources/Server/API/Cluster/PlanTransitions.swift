@@ -14,7 +14,7 @@ public struct TransitionPlan: Sendable {
     /// The stream format.
     public let format: WatchFormat
     /// The stream ends after this many items or this much time.
-    public let most: Int?, wait: Instant.Span?
+    public let maximum: Int?, wait: Instant.TimeAmount?
     /// The client's response preferences.
     public let traits: RequestTraits
 }
@@ -92,7 +92,7 @@ public struct TransitionRecord: Sendable {
     /// The node's hybrid logical time of the transition, which increases strictly.
     public var hybrid: HybridTime
     /// The permission needed to read the subject.
-    package var need = Need(.read, .cluster)
+    package var requiredPermission = RequiredPermission(.read, .cluster)
 
     /// Creates a record.
     public init(
@@ -123,27 +123,28 @@ extension TransitionRecord {
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Plans a stream of the transitions of `algorithm`, or else of the requested algorithms, or else of all.
-    func planTransitions(_ asked: Asked, of algorithm: String? = nil) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planTransitions(_ request: RequestContext, of algorithm: String? = nil) throws(Problem) -> Plan {
+        let parameters = request.parameters
         var query = TransitionQuery(algorithms: algorithm.map { [$0] } ?? [])
         let names = try parameters.text(.algorithm)?.split(separator: ",", omittingEmptySubsequences: false)
         for name in names?.map(String.init) ?? [] {
             guard settings.algorithms.contains(where: { $0.name == name }) else {
-                throw noAlgorithm(name, .badRequest).with("parameter", .text(Parameter.algorithm.rawValue))
+                throw unknownAlgorithm(name, .badRequest).with(
+                    "parameter", .text(Parameter.algorithm.rawValue))
             }
             query.algorithms.insert(name)
         }
         query.subject = try parameters.text(.subject)
         query.after = try transitionID(parameters.text(.after), "after")
-        let last = asked.request.fieldText("last-event-id")
+        let last = request.http.fieldText("last-event-id")
         if query.after == nil { query.after = try transitionID(last, "Last-Event-ID") }
         let end = try streamEnd(parameters)
         return .transitions(
             TransitionPlan(
-                query: query, format: wantsEvents(asked.request) ? .events : .lines, most: end.most,
-                wait: end.wait, traits: asked.traits))
+                query: query, format: prefersEventStream(request.http) ? .events : .lines, maximum: end.most,
+                wait: end.wait, traits: request.traits))
     }
 
     func transitionID(_ text: String?, _ name: String) throws(Problem) -> TransitionID? {
@@ -155,9 +156,9 @@ extension NativeAPI {
         return id
     }
 
-    private func noAlgorithm(_ name: String, _ code: ProblemCode) -> Problem {
+    private func unknownAlgorithm(_ name: String, _ code: ProblemCode) -> Problem {
         let names = settings.algorithms.map(\.name)
-        let suggestion = nearest(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
+        let suggestion = closestMatch(to: name, among: names).map { "; did you mean \($0)?" } ?? ""
         return Problem(
             code,
             "there is no algorithm called '\(readable(name.utf8))'\(suggestion) Available algorithms: "
@@ -165,7 +166,7 @@ extension NativeAPI {
     }
 
     /// Returns the response head of a transition stream.
-    public func transitionStream(of plan: TransitionPlan, context: AnswerContext) -> HTTP.Response {
+    public func transitionStream(of plan: TransitionPlan, context: ResponseContext) -> HTTP.Response {
         streamHead(plan.format, revision: context.revision, traits: plan.traits, context: context)
     }
 
@@ -189,9 +190,9 @@ extension NativeAPI {
 
     // MARK: Specifications
 
-    func specification(_ route: RouteID, _ asked: Asked) throws(Problem) -> HTTP.Response {
+    func specification(_ route: RouteID, _ request: RequestContext) throws(Problem) -> HTTP.Response {
         guard route == .specification else {
-            return document(asked) { json in
+            return document(request) { json in
                 json.beginObject()
                 json.name("items")
                 json.beginArray()
@@ -200,11 +201,11 @@ extension NativeAPI {
                 json.endObject()
             }
         }
-        let name = try asked.name("algorithm")
+        let name = try request.name("algorithm")
         guard let algorithm = settings.algorithms.first(where: { $0.name == name }) else {
-            throw noAlgorithm(name, .noSuchRoute)
+            throw unknownAlgorithm(name, .noSuchRoute)
         }
-        return document(asked) { write(algorithm, to: &$0) }
+        return document(request) { write(algorithm, to: &$0) }
     }
 
     private func write(_ algorithm: AlgorithmSpecification, to json: inout JSONWriter) {

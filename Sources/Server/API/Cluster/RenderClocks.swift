@@ -5,17 +5,17 @@ import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        clock question: ClockQuestion, _ status: ClockStatus?, traits: RequestTraits, context: AnswerContext
+        clock query: ClockQuery, _ status: ClockStatus?, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let status else { preconditionFailure("the clock status was not collected") }
-        if let refusal = status.refusal {
-            return problem(Self.problem(refusal), traits: traits, context: context)
+        if let rejection = status.rejection {
+            return problem(Self.problem(rejection), traits: traits, context: context)
         }
         return json(revision: context.revision, traits: traits, context: context) { json in
             json.beginObject()
-            switch question {
+            switch query {
             case .now(let uncertainty): write(status, uncertainty: uncertainty, to: &json)
             case .skew: writeSkew(status, to: &json)
             case .read, .tick, .observe: writeFields(of: status, to: &json)
@@ -91,23 +91,27 @@ extension NativeAPI {
         // The clock is read in whole milliseconds, rounded down.
         json.field("error_bound_ms", bound.milliseconds + 1)
         guard uncertainty else { return }
-        let (least, most) = (bound.milliseconds + 1, bound.milliseconds + 2)
-        json.field("earliest", WallTime(milliseconds: status.wall.milliseconds - least).rfc3339)
-        json.field("latest", WallTime(milliseconds: status.wall.milliseconds + most).rfc3339)
+        let (minimum, maximum) = (bound.milliseconds + 1, bound.milliseconds + 2)
+        json.field("earliest", WallTime(milliseconds: status.wall.milliseconds - minimum).rfc3339)
+        json.field("latest", WallTime(milliseconds: status.wall.milliseconds + maximum).rfc3339)
     }
 
-    static func problem(_ refusal: ClockError) -> Problem {
-        switch refusal {
-        case .ahead(let ahead, let most):
+    static func problem(_ rejection: ClockError) -> Problem {
+        switch rejection {
+        case .ahead(let ahead, let maximum):
             return Problem(
                 .clockAhead,
-                "hlc is \(ahead) ms ahead of this node's clock, more than the \(most.milliseconds) ms allowed"
+                """
+                hlc is \(ahead) ms ahead of this node's clock, more than the \(maximum.milliseconds) ms \
+                allowed
+                """
             )
             .with("ahead_ms", .number(UInt64(max(0, ahead))))
-            .with("max_clock_skew_ms", .number(UInt64(max(0, most.milliseconds))))
-        case .tooLarge(let kind): return .invalid(kind.rawValue, "must be at most \(ProcessClocks.most - 1)")
+            .with("max_clock_skew_ms", .number(UInt64(max(0, maximum.milliseconds))))
+        case .tooLarge(let kind):
+            return .invalid(kind.rawValue, "must be at most \(ProcessClocks.maxCount - 1)")
         case .tooManyProcesses:
-            return .invalid("vector", "would exceed the limit of \(VectorTime.most) processes")
+            return .invalid("vector", "would exceed the limit of \(VectorTime.maxProcesses) processes")
         }
     }
 }

@@ -5,9 +5,10 @@ public import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the list of faults, or the result of a change.
-    public func render(fault plan: FaultPlan, status: FaultStatus, context: AnswerContext) -> HTTP.Response {
+    public func render(fault plan: FaultPlan, status: FaultStatus, context: ResponseContext) -> HTTP.Response
+    {
         let code = status.isNew ? 201 : 200
         return json(status: code, revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
@@ -25,19 +26,19 @@ extension NativeAPI {
                 write(hits: status.total, to: &json)
             case .heal:
                 json.field("healed", status.healed)
-                writeReach(status, to: &json)
+                writePropagation(status, to: &json)
             case .link, .groups, .oneWay, .pause, .slowDisk:
                 if let item = status.items.first { writeFields(of: item, to: &json) }
-                writeReach(status, to: &json)
+                writePropagation(status, to: &json)
             }
             json.endObject()
         }
     }
 
-    private func writeReach(_ status: FaultStatus, to json: inout JSONWriter) {
+    private func writePropagation(_ status: FaultStatus, to json: inout JSONWriter) {
         json.field("applied_on", status.appliedOn)
         json.field("unreachable", status.unreachable)
-        json.field("refused", status.refused)
+        json.field("refused", status.rejectedBy)
     }
 
     private func writeFields(of item: FaultStatus.Item, to json: inout JSONWriter) {
@@ -69,10 +70,10 @@ extension NativeAPI {
         case .slowDisk(let node, let delay):
             json.field("kind", "slow_disk")
             json.field("node", node)
-            write(FaultDelay(least: delay, greatest: delay), to: &json)
+            write(FaultDelay(minimum: delay, maximum: delay), to: &json)
         }
         json.field("expires_at", item.expires.rfc3339)
-        json.field("expires_in_ms", max(0, item.left.milliseconds))
+        json.field("expires_in_ms", max(0, item.remaining.milliseconds))
     }
 
     private func write(_ effect: LinkEffect, to json: inout JSONWriter) {
@@ -87,8 +88,8 @@ extension NativeAPI {
     private func write(_ delay: FaultDelay, to json: inout JSONWriter) {
         json.name("delay_ms")
         json.beginObject()
-        json.field("min", Double(delay.least.microseconds) / 1000)
-        json.field("max", Double(delay.greatest.microseconds) / 1000)
+        json.field("min", Double(delay.minimum.microseconds) / 1000)
+        json.field("max", Double(delay.maximum.microseconds) / 1000)
         json.field("dist", delay.distribution.rawValue)
         json.endObject()
     }

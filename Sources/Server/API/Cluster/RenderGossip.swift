@@ -12,16 +12,16 @@ public struct GossipStatus: Sendable {
         /// accepted.
         public var sent, unsent, received: UInt64
         /// Dropped datagrams, by reason.
-        public var refused: [(reason: String, count: UInt64)]
+        public var rejected: [(reason: String, count: UInt64)]
 
         /// Creates the counters.
         public init(
-            sent: UInt64, unsent: UInt64, received: UInt64, refused: [(reason: String, count: UInt64)]
+            sent: UInt64, unsent: UInt64, received: UInt64, rejected: [(reason: String, count: UInt64)]
         ) {
             self.sent = sent
             self.unsent = unsent
             self.received = received
-            self.refused = refused
+            self.rejected = rejected
         }
     }
 
@@ -53,10 +53,10 @@ public struct GossipStatus: Sendable {
     fileprivate func name(of node: NodeID) -> String { names[node] ?? "\(node)" }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     func write(gossip status: GossipStatus?, to json: inout JSONWriter) {
         guard let status else { preconditionFailure("the gossip status was not collected") }
-        json.field("node", status.name(of: status.view.own))
+        json.field("node", status.name(of: status.view.localID))
         json.field("incarnation", text(of: status.view.incarnation))
         json.field("local_health", status.view.health)
         json.field("period_ms", status.options.period.milliseconds)
@@ -90,26 +90,26 @@ extension NativeAPI {
         json.field("received", status.datagrams.received)
         json.name("refused")
         json.beginObject()
-        for (reason, count) in status.datagrams.refused { json.field(reason, count) }
+        for (reason, count) in status.datagrams.rejected { json.field(reason, count) }
         json.endObject()
         json.endObject()
     }
 
     func write(detector status: GossipStatus?, to json: inout JSONWriter) {
         guard let status else { preconditionFailure("the gossip status was not collected") }
-        json.field("node", status.name(of: status.view.own))
+        json.field("node", status.name(of: status.view.localID))
         json.name("members")
         json.beginArray()
         for member in status.view.members {
             json.beginObject()
             json.field("name", status.name(of: member.id))
             json.field("diagnosis", member.diagnosis.rawValue)
-            json.field("reach", member.reach.rawValue)
+            json.field("reach", member.reachability.rawValue)
             json.field("missed", member.missed)
             json.field("verdict", "\(member.verdict)")
             if let phi = member.phi { json.field("phi", (min(phi, 1_000) * 100).rounded() / 100) }
-            if let heard = member.heard { json.field("heard_ms", (status.at - heard).milliseconds) }
-            if let heard = member.heardThrough {
+            if let heard = member.lastHeard { json.field("heard_ms", (status.at - heard).milliseconds) }
+            if let heard = member.lastIndirectAck {
                 json.field("heard_through_others_ms", (status.at - heard).milliseconds)
             }
             if let paused = member.paused { json.field("paused_ms", paused.milliseconds) }
@@ -129,7 +129,9 @@ extension NativeAPI {
         "\(incarnation.process).\(incarnation.refutation)"
     }
 
-    private func milliseconds(_ span: Instant.Span) -> Double { Double(span.microseconds) / 1_000 }
+    private func milliseconds(_ duration: Instant.TimeAmount) -> Double {
+        Double(duration.microseconds) / 1_000
+    }
 }
 
 extension MembershipCounters {
@@ -138,11 +140,11 @@ extension MembershipCounters {
         [
             ("probes", probes), ("acks", acks), ("indirect_probes", indirectProbes),
             ("indirect_acks", indirectAcks), ("nacks", nacks), ("late_acks", lateAcks),
-            ("failed_probes", failedProbes), ("dead_probes", deadProbes), ("last_calls", lastCalls),
-            ("pings", pings), ("helps", helps),
-            ("helps_refused", helpsRefused), ("suspicions", suspicions),
+            ("failed_probes", failedProbes), ("dead_probes", deadProbes), ("last_calls", finalPings),
+            ("pings", pings), ("helps", pingRequestsServed),
+            ("helps_refused", pingRequestsRejected), ("suspicions", suspicions),
             ("suspicions_refuted", suspicionsRefuted), ("deaths", deaths), ("deaths_refuted", deathsRefuted),
-            ("objections", objections), ("pauses", pauses), ("sent", sent), ("bytes_sent", bytesSent),
+            ("objections", selfRefutations), ("pauses", pauses), ("sent", sent), ("bytes_sent", bytesSent),
             ("bytes_received", bytesReceived), ("malformed", malformed),
             ("unknown_senders", unknownSenders), ("unknown_members", unknownMembers),
         ]

@@ -4,9 +4,9 @@ import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        _ query: ProbeQuery, status: NodeStatus, traits: RequestTraits, context: AnswerContext
+        _ query: ProbeQuery, status: NodeStatus, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let all = status.checks.filter { $0.probes.contains(query.kind) }
         if let name = query.check {
@@ -53,16 +53,16 @@ extension NativeAPI {
 
     /// Renders the health summary in etcd's format, in which `health` is a string rather than a Boolean.
     func render(
-        health status: NodeStatus, full: Bool, traits: RequestTraits, context: AnswerContext
+        health status: NodeStatus, full: Bool, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let failing = status.checks.filter { $0.probes.contains(.readyz) && !$0.isPassing }
         let reason =
-            if status.leader == nil { "RAFT NO LEADER" } else if status.isShortOfSpace {
+            if status.leader == nil { "RAFT NO LEADER" } else if status.isLowOnDiskSpace {
                 "ALARM NOSPACE"
             } else {
                 failing.first?.reason ?? ""
             }
-        let isHealthy = status.leader != nil && !status.isShortOfSpace && failing.isEmpty
+        let isHealthy = status.leader != nil && !status.isLowOnDiskSpace && failing.isEmpty
         var response = json(
             status: isHealthy ? 200 : 503, revision: context.revision, traits: traits, context: context
         ) { json in
@@ -93,7 +93,7 @@ extension NativeAPI {
         json.field("leader", status.leader?.name)
         json.field("cluster", status.clusterHealth.rawValue)
         json.field("uptime_ms", status.uptime.milliseconds)
-        if !status.notes.isEmpty { json.field("notes", status.notes) }
+        if !status.warnings.isEmpty { json.field("notes", status.warnings) }
         json.name("checks")
         json.beginObject()
         for check in status.checks {
@@ -110,7 +110,7 @@ extension NativeAPI {
     }
 
     func render(
-        metrics: [UInt8], openMetrics: Bool, traits: RequestTraits, context: AnswerContext
+        metrics: [UInt8], openMetrics: Bool, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         var response = HTTP.Response(status: 200, body: metrics)
         let type: StaticString =
@@ -119,7 +119,7 @@ extension NativeAPI {
             : "text/plain; version=0.0.4; charset=utf-8"
         response.addField("Content-Type", type)
         response.addField("Cache-Control", "no-store" as StaticString)
-        addContext(to: &response, revision: context.revision, traits: traits, context: context)
+        addStandardHeaders(to: &response, revision: context.revision, traits: traits, context: context)
         return response
     }
 }

@@ -3,14 +3,14 @@
 import JSON
 public import Links
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Writes a link's datagram counters for each delivery guarantee.
-    func write(_ ladder: NodeStatus.Peer.Ladder, to json: inout JSONWriter) {
-        let counters = ladder.counters
+    func write(_ stats: NodeStatus.Peer.DatagramStats, to json: inout JSONWriter) {
+        let counters = stats.counters
         json.name("datagrams")
         json.beginObject()
-        json.field("connected", ladder.isConnected)
-        json.field("rtt_ms", ladder.roundTrip)
+        json.field("connected", stats.isConnected)
+        json.field("rtt_ms", stats.roundTrip)
         json.field("loss_pct", counters[.perfect].lossPercentage)
         json.field("sent", counters.payloadsSent)
         json.field("received", counters.payloadsReceived)
@@ -19,10 +19,10 @@ extension NativeAPI {
         json.field("restarts", counters.restarts)
         json.name("rungs")
         json.beginObject()
-        for rung in LinkRung.allCases {
-            json.name(rung.name)
+        for guarantee in DeliveryGuarantee.allCases {
+            json.name(guarantee.name)
             json.beginObject()
-            for (name, count) in counters[rung].named { json.field(name, count) }
+            for (name, count) in counters[guarantee].named { json.field(name, count) }
             json.endObject()
         }
         json.endObject()
@@ -30,7 +30,7 @@ extension NativeAPI {
     }
 }
 
-extension RungCounters {
+extension DeliveryCounters {
     /// The percentage of transmissions that were retransmissions, which estimates the link's packet loss.
     fileprivate var lossPercentage: Double {
         let all = sent + retransmitted
@@ -42,7 +42,7 @@ extension RungCounters {
         [
             ("sent", sent), ("retransmitted", retransmitted), ("acknowledged", acknowledged),
             ("delivered", delivered), ("duplicates_dropped", duplicates), ("reordered", reordered),
-            ("expired", expired), ("lost", lost), ("refused", refused),
+            ("expired", expired), ("lost", lost), ("refused", rejected),
         ]
     }
 }

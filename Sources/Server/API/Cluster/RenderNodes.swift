@@ -5,10 +5,10 @@ public import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the response to a node-local request.
     public func render(
-        local plan: LocalPlan, status: NodeStatus, context: AnswerContext
+        local plan: LocalPlan, status: NodeStatus, context: ResponseContext
     ) -> HTTP.Response {
         let traits = plan.traits
         func json(_ write: (inout JSONWriter) -> Void) -> HTTP.Response {
@@ -18,11 +18,11 @@ extension NativeAPI {
                 json.endObject()
             }
         }
-        if let elsewhere = render(whereabouts: status.whereabouts, of: plan, context: context) {
-            return elsewhere
+        if let redirect = render(location: status.participantLocation, of: plan, context: context) {
+            return redirect
         }
         switch plan.view {
-        case .participantState(let name, _), .showState(let name, _):
+        case .participantState(let name, _), .publishState(let name, _):
             if let gap = status.pastGap {
                 return problem(Self.problem(gap, of: name), traits: traits, context: context)
             }
@@ -32,10 +32,11 @@ extension NativeAPI {
         case .backup: preconditionFailure("backups are served from their files")
         case .verify: preconditionFailure("a verification is rendered when its round has ended")
         case .doctor: preconditionFailure("the doctor's report is rendered after the peers have been queried")
-        case .snapshot: return json { json in if let cut = status.snapshot { write(cut, to: &json) } }
+        case .snapshot:
+            return json { json in if let snapshot = status.snapshot { write(snapshot, to: &json) } }
         case .state: return json { writeState(status, to: &$0) }
-        case .clock(let question):
-            return render(clock: question, status.clock, traits: traits, context: context)
+        case .clock(let readQuery):
+            return render(clock: readQuery, status.clock, traits: traits, context: context)
         case .gossip: return json { write(gossip: status.gossip, to: &$0) }
         case .detector: return json { write(detector: status.gossip, to: &$0) }
         case .cluster: return json { writeCluster(status, to: &$0) }
@@ -70,7 +71,7 @@ extension NativeAPI {
     }
 
     private func render(
-        leaderOf status: NodeStatus, onlyHere: Bool, traits: RequestTraits, context: AnswerContext
+        leaderOf status: NodeStatus, onlyHere: Bool, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let leader = status.leader else {
             return problem(.noLeader, traits: traits, context: context)
@@ -136,7 +137,7 @@ extension NativeAPI {
         json.field("failed", link.failed)
         json.field("dropped", link.dropped)
         json.field("queued", link.queued)
-        if let ladder = link.ladder { write(ladder, to: &json) }
+        if let stats = link.datagramStats { write(stats, to: &json) }
         json.endObject()
     }
 
@@ -155,7 +156,7 @@ extension NativeAPI {
         json.field("log_bytes", status.logBytes)
         json.field("compact_revision", status.compactRevision)
         json.field("lag_ms", status.lag.milliseconds)
-        json.field("short_of_space", status.isShortOfSpace)
+        json.field("short_of_space", status.isLowOnDiskSpace)
     }
 
     private func writeCluster(_ status: NodeStatus, to json: inout JSONWriter) {
@@ -163,10 +164,10 @@ extension NativeAPI {
         json.field("id", status.clusterID.description)
         if let history = status.historyID { json.field("history", history.description) }
         json.field("level", Int(status.level.rawValue))
-        if !status.holdingLevelBack.isEmpty {
+        if !status.membersBlockingUpgrade.isEmpty {
             json.name("level_waits_for")
             json.beginArray()
-            for name in status.holdingLevelBack { json.string(name) }
+            for name in status.membersBlockingUpgrade { json.string(name) }
             json.endArray()
         }
         json.field("term", status.term)
@@ -195,7 +196,7 @@ extension NativeAPI {
         json.field("name", member.name)
         json.field("id", member.id.description)
         json.field("role", member.role.rawValue)
-        if let wanted = member.wanted { json.field("wanted", wanted) }
+        if let wanted = member.targetRole { json.field("wanted", wanted) }
         json.field("state", member.state.rawValue)
         json.field("url", member.url)
         json.field("peer_url", member.peerURL)
@@ -221,8 +222,8 @@ extension NativeAPI {
         json.field("heartbeat_ms", status.heartbeatInterval.milliseconds)
         json.name("election_timeout_ms")
         json.beginObject()
-        json.field("min", status.electionTimeoutLeast.milliseconds)
-        json.field("max", status.electionTimeoutMost.milliseconds)
+        json.field("min", status.minElectionTimeout.milliseconds)
+        json.field("max", status.maxElectionTimeout.milliseconds)
         json.endObject()
         json.field("deadline_in_ms", status.deadlineIn)
         json.field("transferring_to", status.transferTarget)
@@ -303,7 +304,7 @@ extension NodeStatus {
     var quorum: Int { voters.count / 2 + 1 }
 
     /// The number of voters that this node considers alive.
-    public var livingVoters: Int {
+    public var liveVoterCount: Int {
         members.count { $0.alive == .alive && voters.contains($0.name) }
     }
 
@@ -313,7 +314,7 @@ extension NodeStatus {
     }
 
     var clusterHealth: ClusterHealth {
-        if leader == nil || quorumFailure != nil || livingVoters < quorum { return .noQuorum }
+        if leader == nil || quorumFailure != nil || liveVoterCount < quorum { return .noQuorum }
         return members.allSatisfy { $0.health == .ok } ? .ok : .degraded
     }
 }
@@ -332,10 +333,10 @@ extension JSONWriter {
     mutating func field(_ name: String, _ index: LogIndex?) { field(name, index?.rawValue) }
 
     /// Writes a duration in fractional milliseconds.
-    mutating func field(_ name: String, _ span: Instant.Span?) {
+    mutating func field(_ name: String, _ duration: Instant.TimeAmount?) {
         self.name(name)
-        guard let span else { return null() }
-        number(Double(span.microseconds) / 1000)
+        guard let duration else { return null() }
+        number(Double(duration.microseconds) / 1000)
     }
 
     mutating func field(_ name: String, _ texts: [String]) {

@@ -75,22 +75,24 @@ public struct Verification: Sendable {
 
 extension RouteEntry {
     static let verification: [RouteEntry] = [
-        RouteEntry("verify", .get, "/verify", .admin(.cluster), [.timeout]) { api, asked throws(Problem) in
+        RouteEntry("verify", .get, "/verify", .admin(.cluster), [.timeout]) { api, request throws(Problem) in
             // Hashing a large state takes a while.
             let timeout =
-                asked.parameters[.timeout] == nil
-                ? api.settings.limits.maximumTimeout : try api.timeout(asked.parameters)
-            let freshness = Freshness(level: .stale(maxLag: nil, orLinearizable: false), timeout: timeout)
+                request.parameters[.timeout] == nil
+                ? api.settings.limits.maximumTimeout : try api.timeout(request.parameters)
+            let freshness = ReadConsistency(
+                level: .stale(maxLag: nil, orLinearizable: false), timeout: timeout)
             return .local(
-                LocalPlan(view: .verify, freshness: freshness, traits: asked.traits, target: asked.target))
+                LocalPlan(view: .verify, freshness: freshness, traits: request.traits, target: request.target)
+            )
         }
     ]
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the result of a comparison. The status is 200 whether or not the members agree.
     public func render(
-        _ verification: Verification, traits: RequestTraits, context: AnswerContext
+        _ verification: Verification, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: context.revision, traits: traits, context: context) { json in
             json.beginObject()

@@ -10,10 +10,12 @@ extension RouteEntry {
         list("listBarriers", "/barriers", .read(.barriers), named: \.name, write: { write($0, to: &$1) }) {
             $0.barriers(after: $1, limit: $2)
         },
-        read("getBarrier", "/barriers/{barrier}", .read(.barriers)) { api, asked throws(Problem) in
-            let name = try api.thing("barrier", asked)
-            return .found { keyspace, _ in
-                guard let barrier = keyspace.barrier(name) else { return .refused(.barrier(.notFound(name))) }
+        read("getBarrier", "/barriers/{barrier}", .read(.barriers)) { api, request throws(Problem) in
+            let name = try api.resourceName("barrier", request)
+            return .lookup { keyspace, _ in
+                guard let barrier = keyspace.barrier(name) else {
+                    return .rejected(.barrier(.notFound(name)))
+                }
                 let members = keyspace.members(of: barrier, generation: barrier.generation)
                 return .json { json in
                     write(barrier, to: &json)
@@ -23,26 +25,27 @@ extension RouteEntry {
         },
         write(
             "putBarrier", .put, "/barriers/{barrier}", PutBarrier.self, isFenced: false,
-            told: tell),
+            render: render),
         write(
             "arriveAtBarrier", .post, "/barriers/{barrier}/arrive", ArriveAtBarrier.self,
             isFenced: false,
-            told: tell),
+            render: render),
         write(
             "leaveBarrier", .post, "/barriers/{barrier}/leave", LeaveBarrier.self,
-            isFenced: false, told: tell
+            isFenced: false, render: render
         ),
         write(
             "resetBarrier", .post, "/barriers/{barrier}/reset", ResetBarrier.self,
-            isFenced: false, told: tell
+            isFenced: false, render: render
         ),
         write(
             "deleteBarrier", .delete, "/barriers/{barrier}", DeleteBarrier.self,
-            isFenced: false, told: tell),
+            isFenced: false, render: render),
     ]
 
-    private static func tell<A: Action>(_ reply: Reply<A>) -> Telling where A.Given == BarrierOutcome {
-        switch reply.given {
+    private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody
+    where A.Output == BarrierOutcome {
+        switch reply.output {
         case .configured(let barrier, let isNew): .json(isNew ? 201 : 200) { write(barrier, to: &$0) }
         case .reset(let barrier): .json { write(barrier, to: &$0) }
         case .released(let generation, let index, let parties):
@@ -61,7 +64,7 @@ extension RouteEntry {
             }
         case .withdrawn(let generation, let count, let parties):
             .json { write("withdrawn", true, generation, "arrived", count, parties, to: &$0) }
-        case .broken(let broken): .problem(NativeAPI.problem(broken))
+        case .broken(let broken): .problem(HTTPAPI.problem(broken))
         case .deleted: .json { $0.field("deleted", true) }
         }
     }
@@ -93,12 +96,12 @@ extension RouteEntry {
 
     private static func write(_ barrier: Barrier, to json: inout JSONWriter) {
         json.field("name", barrier.name)
-        json.field("parties", barrier.terms.parties)
-        json.field("generations", barrier.terms.isOnce ? "once" : "cyclic")
-        if barrier.terms.timeToLive > 0 { json.field("ttl_ms", barrier.terms.timeToLive) }
+        json.field("parties", barrier.settings.parties)
+        json.field("generations", barrier.settings.isOnce ? "once" : "cyclic")
+        if barrier.settings.timeToLive > 0 { json.field("ttl_ms", barrier.settings.timeToLive) }
         json.field("generation", barrier.generation)
         json.field("arrived", barrier.arrived)
-        if barrier.terms.isOnce { json.field("open", barrier.isOpen) }
+        if barrier.settings.isOnce { json.field("open", barrier.isOpen) }
         json.field("broken", barrier.broken != nil)
         if case .leaseEnded(let member)? = barrier.broken { json.field("broken_by", member) }
         if barrier.released > 0 {
@@ -109,7 +112,7 @@ extension RouteEntry {
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     fileprivate static func problem(_ broken: BarrierBreak) -> Problem {
         let reason =
             switch broken.cause {
@@ -128,18 +131,18 @@ extension NativeAPI {
     }
 
     /// Converts a rejected barrier operation to a problem.
-    static func problem(_ refusal: BarrierRefusal) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: BarrierRejection) -> Problem {
+        switch rejection {
         case .notFound(let name):
             Problem(.barrierNotFound, "there is no barrier '\(name)'").with("barrier", .text(name))
         case .broken(let broken): problem(broken)
-        case .otherParties(let name, let parties):
+        case .partiesMismatch(let name, let parties):
             Problem(
                 .alreadyExists,
                 "the barrier '\(name)' already exists with a different kind or number of parties"
             )
             .with("barrier", .text(name)).with("parties", .number(UInt64(parties)))
-        case .otherGeneration(let name, let current):
+        case .generationMismatch(let name, let current):
             Problem(
                 .otherGeneration,
                 "'\(name)' is at generation \(current), and keeps earlier arrivals for only one generation"

@@ -11,81 +11,83 @@ extension RouteEntry {
             $0.groups(after: $1, limit: $2)
         },
         // With `wait`, responds once no partition is being reassigned.
-        read("getGroup", "/groups/{group}", .read(.groups), [.wait]) { api, asked throws(Problem) in
-            let name = try api.thing("group", asked)
-            return Question.found { keyspace, mayWait in
-                guard let group = keyspace.group(name) else { return .refused(.group(.notFound(name))) }
-                if mayWait, !group.isSettled { return .wait }
+        read("getGroup", "/groups/{group}", .read(.groups), [.wait]) { api, request throws(Problem) in
+            let name = try api.resourceName("group", request)
+            return ReadQuery.lookup { keyspace, canWait in
+                guard let group = keyspace.group(name) else { return .rejected(.group(.notFound(name))) }
+                if canWait, !group.isSettled { return .wait }
                 return .json { write(group, in: keyspace, to: &$0) }
             }.awaiting(RowKey(.group, name))
         },
         // Returns a member's partitions. With `wait`, responds once the generation is greater than `after`.
         read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait, .lease])
-        { api, asked throws(Problem) in
-            try asked.parameters.demand(.after, for: .wait)
-            let (name, worker) = (try api.thing("group", asked), try asked.parameters.worker())
-            let after = try asked.parameters.number(.after, in: 0...UInt64.max) ?? 0
-            let lease = asked.parameters[.lease].map { String(decoding: $0, as: UTF8.self) }
-            return Question.found { keyspace, mayWait in
-                guard let group = keyspace.group(name) else { return .refused(.group(.notFound(name))) }
+        { api, request throws(Problem) in
+            try request.parameters.require(.after, for: .wait)
+            let (name, worker) = (try api.resourceName("group", request), try request.parameters.worker())
+            let after = try request.parameters.number(.after, in: 0...UInt64.max) ?? 0
+            let lease = request.parameters[.lease].map { String(decoding: $0, as: UTF8.self) }
+            return ReadQuery.lookup { keyspace, canWait in
+                guard let group = keyspace.group(name) else { return .rejected(.group(.notFound(name))) }
                 guard let member = keyspace.groupMember(worker, of: name),
                     let assignment = keyspace.assignment(of: worker, in: name)
-                else { return .refused(.group(.memberNotFound(name, worker: worker))) }
-                if let lease, lease != member.lease { return .refused(.group(.fenced(name, worker: worker))) }
-                if mayWait, assignment.generation <= after { return .wait }
+                else { return .rejected(.group(.memberNotFound(name, worker: worker))) }
+                if let lease, lease != member.lease {
+                    return .rejected(.group(.fenced(name, worker: worker)))
+                }
+                if canWait, assignment.generation <= after { return .wait }
                 return .json { json in
                     write(assignment, to: &json)
-                    json.field("revocation_ms", group.revocationTime)
+                    json.field("revocation_ms", group.revocationTimeout)
                     json.field("lease", member.lease)
                 }
             }.awaiting(.member(worker, of: name))
         },
         read("checkPartition", "/groups/{group}/check", .read(.groups), [.partition, .token]) {
-            api, asked throws(Problem) in
-            let (name, parameters) = (try api.thing("group", asked), asked.parameters)
-            let most = UInt64(Store.Limits.groupPartitions) - 1
-            guard let partition = try parameters.number(.partition, in: 0...most) else {
+            api, request throws(Problem) in
+            let (name, parameters) = (try api.resourceName("group", request), request.parameters)
+            let maximum = UInt64(Store.Limits.groupPartitions) - 1
+            guard let partition = try parameters.number(.partition, in: 0...maximum) else {
                 throw parameters.missing(.partition, "a partition number")
             }
-            let token = try parameters.demandedNumber(.token, "the fencing token from the assignment")
-            return .found { keyspace, _ in check(Int(partition), of: name, token, in: keyspace) }
+            let token = try parameters.requiredNumber(.token, "the fencing token from the assignment")
+            return .lookup { keyspace, _ in check(Int(partition), of: name, token, in: keyspace) }
         },
         write(
-            "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, told: tell),
+            "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, render: render),
         RouteEntry(
             "joinGroup", .post, joinPattern, .of(JoinGroup.self),
             [.worker, .ttl, .lease, .hold, .onDisconnect] + Parameter.routing
-        ) { api, asked throws(Problem) in
-            var fields = try AskedFields(asked, joinPattern, .parameters, api)
+        ) { api, request throws(Problem) in
+            var fields = try RequestFieldDecoder(request, joinPattern, .parameters, api)
             var claim = ClaimMembership()
             try claim.fields(&fields)
             // A plain join is also the heartbeat of a member that polls, so it cannot mean a new process.
-            guard try asked.parameters.flag(.hold) || claim.lease != nil else {
-                return .write(try plan(claim.join, .post, asked, api, mayHold: true, told: tell))
+            guard try request.parameters.flag(.hold) || claim.lease != nil else {
+                return .write(try plan(claim.join, .post, request, api, allowsHold: true, render: render))
             }
-            return .write(try plan(claim, .post, asked, api, mayHold: true, told: tell))
+            return .write(try plan(claim, .post, request, api, allowsHold: true, render: render))
         },
         write(
             "syncGroup", .post, "/groups/{group}/sync", SyncGroup.self, isFenced: false,
-            told: tell),
+            render: render),
         write(
             "leaveGroup", .post, "/groups/{group}/leave", LeaveGroup.self, isFenced: false,
-            told: tell),
+            render: render),
         write(
             "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
-            told: tell),
+            render: render),
     ]
 
     private static let joinPattern = "/groups/{group}/join"
 
-    private static func tell<A: Action>(_ reply: Reply<A>) -> Telling where A.Given == GroupOutcome {
-        switch reply.given {
+    private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody where A.Output == GroupOutcome {
+        switch reply.output {
         case .configured(let group, let isNew): .json(isNew ? 201 : 200) { write(group, to: &$0) }
         case .joined(let assignment, let lease, let isNew):
             .json(isNew ? 201 : 200) { json in
                 write(assignment, to: &json)
                 json.field("lease", lease.id)
-                json.field("ttl_ms", lease.terms.timeToLive)
+                json.field("ttl_ms", lease.settings.timeToLive)
             }
         case .synced(let generation, let released):
             .json { json in
@@ -103,8 +105,8 @@ extension RouteEntry {
 
     private static func check(
         _ partition: Int, of name: String, _ token: UInt64, in keyspace: Keyspace
-    ) -> Finding {
-        guard let group = keyspace.group(name) else { return .refused(.group(.notFound(name))) }
+    ) -> LookupResult {
+        guard let group = keyspace.group(name) else { return .rejected(.group(.notFound(name))) }
         guard partition < group.partitions else {
             return .problem(
                 Problem(.badRequest, "the partitions of '\(name)' are 0 to \(group.partitions - 1)")
@@ -147,7 +149,7 @@ extension RouteEntry {
         json.field("name", group.name)
         json.field("partitions", group.partitions)
         json.field("strategy", group.strategy.word)
-        json.field("revocation_ms", group.revocationTime)
+        json.field("revocation_ms", group.revocationTimeout)
         json.field("generation", group.generation)
         json.field("settled", group.isSettled)
         json.field("moving", group.moving)
@@ -158,13 +160,13 @@ extension RouteEntry {
         _ group: PartitionGroup, in keyspace: borrowing Keyspace, to json: inout JSONWriter
     ) {
         let members = keyspace.groupMembers(of: group.name)
-        let places = keyspace.owners(in: group.name)
-        var own = [[UInt64]](repeating: [], count: members.count)
-        var revoking = own
-        for (partition, place) in places.enumerated() {
-            guard let owner = place.owner else { continue }
-            if place.next == nil {
-                own[owner].append(UInt64(partition))
+        let ownerships = keyspace.owners(in: group.name)
+        var owned = [[UInt64]](repeating: [], count: members.count)
+        var revoking = owned
+        for (partition, ownership) in ownerships.enumerated() {
+            guard let owner = ownership.owner else { continue }
+            if ownership.next == nil {
+                owned[owner].append(UInt64(partition))
             } else {
                 revoking[owner].append(UInt64(partition))
             }
@@ -176,7 +178,7 @@ extension RouteEntry {
             json.beginObject()
             json.field("worker", member.worker)
             json.field("generation", member.generation)
-            write(own[index], named: "partitions", to: &json)
+            write(owned[index], named: "partitions", to: &json)
             write(revoking[index], named: "revoking", to: &json)
             json.field("lease", member.lease)
             json.field("joined_at", member.joinedAt.rfc3339)
@@ -185,14 +187,14 @@ extension RouteEntry {
         json.endArray()
         json.name("owners")
         json.beginArray()
-        for place in places {
-            if let owner = place.owner { json.string(members[owner].worker) } else { json.null() }
+        for ownership in ownerships {
+            if let owner = ownership.owner { json.string(members[owner].worker) } else { json.null() }
         }
         json.endArray()
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the stream line that sends a member its new assignment.
     public func assignmentLine(_ assignment: GroupAssignment) -> [UInt8] {
         var json = JSONWriter()
@@ -204,14 +206,14 @@ extension NativeAPI {
     }
 
     /// Converts a rejected group operation to a problem.
-    static func problem(_ refusal: GroupRefusal) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: GroupRejection) -> Problem {
+        switch rejection {
         case .notFound(let name):
             Problem(.groupNotFound, "there is no group '\(name)'").with("group", .text(name))
         case .memberNotFound(let name, let worker):
             Problem(.notAMember, "'\(worker)' is not a member of '\(name)'; it may have left or expired")
                 .with("group", .text(name)).with("worker", .text(worker))
-        case .otherGeneration(let named, let current):
+        case .generationMismatch(let named, let current):
             Problem(.otherGeneration, "the member is at generation \(current), not \(named)")
                 .with("generation", .number(current))
         case .hasMembers(let name, let count):

@@ -10,9 +10,9 @@ extension RouteEntry {
         list("listQueues", "/queues", .read(.queues), named: \.name, write: { write(listed: $0, to: &$1) }) {
             $0.queues(after: $1, limit: $2)
         },
-        read("getQueue", "/queues/{queue}", .read(.queues)) { api, asked throws(Problem) in
-            let name = try api.thing("queue", asked)
-            return about(name) { queue, keyspace, json in
+        read("getQueue", "/queues/{queue}", .read(.queues)) { api, request throws(Problem) in
+            let name = try api.resourceName("queue", request)
+            return queueQuery(name) { queue, keyspace, json in
                 write(settings: queue, to: &json)
                 write(counts: queue, to: &json)
                 guard let oldest = keyspace.oldestMessage(of: queue) else { return }
@@ -20,32 +20,32 @@ extension RouteEntry {
                 json.field("oldest_enqueued_at", oldest.rfc3339)
             }
         },
-        read("peekQueue", "/queues/{queue}/peek", .read(.queues), [.limit]) { api, asked throws(Problem) in
-            let name = try api.thing("queue", asked)
-            let limit = try asked.parameters.number(.limit, in: 1...UInt64(Store.Limits.receiveCount)) ?? 10
-            return about(name) { queue, keyspace, json in
+        read("peekQueue", "/queues/{queue}/peek", .read(.queues), [.limit]) { api, request throws(Problem) in
+            let name = try api.resourceName("queue", request)
+            let limit = try request.parameters.number(.limit, in: 1...UInt64(Store.Limits.receiveCount)) ?? 10
+            return queueQuery(name) { queue, keyspace, json in
                 json.list("items", keyspace.peek(queue, limit: Int(limit)))
                 json.field("ready", queue.ready)
             }
         },
         write("putQueue", .put, "/queues/{queue}", PutQueue.self, from: .json) { reply in
-            .json(reply.given.isNew ? 201 : 200) { write(settings: reply.given.queue, to: &$0) }
+            .json(reply.output.isNew ? 201 : 200) { write(settings: reply.output.queue, to: &$0) }
         },
         write("enqueue", .post, "/queues/{queue}", Enqueue.self) { reply in
-            .json(reply.given.isNew ? 201 : 200) { json in
-                json.field("id", reply.given.id.description)
-                if !reply.given.isNew { json.field("duplicate", true) }
-                json.field("revision", reply.given.revision)
+            .json(reply.output.isNew ? 201 : 200) { json in
+                json.field("id", reply.output.id.description)
+                if !reply.output.isNew { json.field("duplicate", true) }
+                json.field("revision", reply.output.revision)
             }
         },
         write("receiveMessages", .post, "/queues/{queue}/receive", ReceiveMessages.self) {
             reply in
-            alone(reply).map { .raw($0) } ?? .fields(reply.given)
+            rawMessageResponse(reply).map { .raw($0) } ?? .fields(reply.output)
         },
         write("acknowledgeMessage", .post, "/queues/{queue}/ack", AcknowledgeMessage.self) { reply in
-            .fields(reply.given) { $0.field("acknowledged", true) }
+            .fields(reply.output) { $0.field("acknowledged", true) }
         },
-        write("returnMessage", .post, "/queues/{queue}/nack", ReturnMessage.self),
+        write("returnMessage", .post, "/queues/{queue}/nack", RequeueMessage.self),
         write("extendMessage", .post, "/queues/{queue}/extend", ExtendMessage.self),
         write("purgeQueue", .delete, "/queues/{queue}/messages", PurgeQueue.self),
         write("deleteQueue", .delete, "/queues/{queue}", DeleteQueue.self),
@@ -71,18 +71,18 @@ extension RouteEntry {
         json.field("expired", queue.expired)
     }
 
-    private static func about(
+    private static func queueQuery(
         _ name: String, _ members: @escaping @Sendable (Queue, Keyspace, inout JSONWriter) -> Void
-    ) -> Question {
-        .found { keyspace, _ in
-            guard let queue = keyspace.queue(name) else { return .refused(.queue(.notFound(name))) }
+    ) -> ReadQuery {
+        .lookup { keyspace, _ in
+            guard let queue = keyspace.queue(name) else { return .rejected(.queue(.notFound(name))) }
             return .json { members(queue, keyspace, &$0) }
         }
     }
 
     /// Returns a single message as the raw response body, unless the client accepts only JSON.
-    private static func alone(_ reply: Reply<ReceiveMessages>) -> HTTP.Response? {
-        guard reply.action.maximum == 1, !reply.wantsJSON, let message = reply.given.items.first else {
+    private static func rawMessageResponse(_ reply: Reply<ReceiveMessages>) -> HTTP.Response? {
+        guard reply.action.maximum == 1, !reply.wantsJSON, let message = reply.output.items.first else {
             return nil
         }
         var response = HTTP.Response(status: 200, contentType: "application/octet-stream", body: message.body)
@@ -97,10 +97,10 @@ extension RouteEntry {
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Converts a rejected queue operation to a problem.
-    static func problem(_ refusal: QueueRefusal) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: QueueRejection) -> Problem {
+        switch rejection {
         case .notFound(let name):
             Problem(.queueNotFound, "there is no queue '\(name)'").with("queue", .text(name))
         case .receiptExpired(let receipt):

@@ -5,25 +5,26 @@ import JSON
 public import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        _ outcome: LeaseOutcome, plan: WritePlan, context: AnswerContext
+        _ outcome: LeaseOutcome, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
         switch outcome {
         case .granted(let lease):
-            var response = answer(plan, status: 201, revision: context.revision, context: context) { json in
-                write(lease, left: ("expires_in_ms", lease.terms.timeToLive), to: &json)
+            var response = writeResponse(plan, status: 201, revision: context.revision, context: context) {
+                json in
+                write(lease, remaining: ("expires_in_ms", lease.settings.timeToLive), to: &json)
             }
             var location: [UInt8] = Array("/leases/".utf8)
-            Percent.encode(Array(lease.id.utf8), keepingSlashes: false, into: &location)
+            PercentEncoding.encode(Array(lease.id.utf8), keepingSlashes: false, into: &location)
             response.addField("Location", location)
             return response
         case .renewed(let lease):
-            return answer(plan, revision: context.revision, context: context) { json in
-                write(lease, left: ("remaining_ms", lease.terms.timeToLive), to: &json)
+            return writeResponse(plan, revision: context.revision, context: context) { json in
+                write(lease, remaining: ("remaining_ms", lease.settings.timeToLive), to: &json)
             }
         case .revoked(let keys, let holds, let revision):
-            return answer(plan, revision: revision, context: context) { json in
+            return writeResponse(plan, revision: revision, context: context) { json in
                 json.field("deleted_keys", keys)
                 json.field("released_holds", holds)
                 json.field("revision", revision.rawValue)
@@ -33,7 +34,7 @@ extension NativeAPI {
 
     /// Renders one lease or a page of leases.
     func render(
-        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let id = query.id else {
             return renderList(query, keyspace: keyspace, traits: traits, context: context)
@@ -45,18 +46,18 @@ extension NativeAPI {
             return problem(Self.problem(.leaseNotFound(id)), traits: traits, context: context)
         }
         let lease = keyspace.redacted(stored)
-        let keys = query.withKeys ? keyspace.keys(ofLease: id, limit: Self.mostKeys + 1) : []
-        let held = keyspace.fences(ofLease: id, limit: Self.mostLocks + 1)
+        let keys = query.withKeys ? keyspace.keys(ofLease: id, limit: Self.maxListedKeys + 1) : []
+        let held = keyspace.fences(ofLease: id, limit: Self.maxListedLocks + 1)
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
-            write(lease, left: remaining(lease, context), to: &json)
+            write(lease, remaining: remaining(lease, context), to: &json)
             write(held, to: &json)
             if query.withKeys {
                 json.name("keys")
                 json.beginArray()
-                for key in keys.prefix(Self.mostKeys) { write(key: key, to: &json) }
+                for key in keys.prefix(Self.maxListedKeys) { write(key: key, to: &json) }
                 json.endArray()
-                if keys.count > Self.mostKeys { json.field("more", true) }
+                if keys.count > Self.maxListedKeys { json.field("more", true) }
             }
             json.endObject()
         }
@@ -74,29 +75,29 @@ extension NativeAPI {
     private func write(_ held: [Fence], to json: inout JSONWriter) {
         json.name("locks")
         json.beginArray()
-        for fence in held.prefix(Self.mostLocks) {
+        for fence in held.prefix(Self.maxListedLocks) {
             json.beginObject()
-            json.field("kind", "\(fence.seat.kind)")
-            json.field("name", fence.seat.name)
+            json.field("kind", "\(fence.lock.kind)")
+            json.field("name", fence.lock.name)
             json.field("token", fence.token)
             json.endObject()
         }
         json.endArray()
-        if held.count > Self.mostLocks { json.field("more_locks", true) }
+        if held.count > Self.maxListedLocks { json.field("more_locks", true) }
     }
 
     /// The maximum number of a lease's locks in a response.
-    private static let mostLocks = 1_000
+    private static let maxListedLocks = 1_000
 
     /// The maximum number of a lease's keys in a response.
-    private static let mostKeys = 10_000
+    private static let maxListedKeys = 10_000
 
     private func renderList(
-        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ query: LeaseQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let (leases, last) = keyspace.readableLeases(after: query.after, limit: query.limit)
         let next = last.map {
-            CursorPosition(revision: .zero, place: .key(Array($0.utf8))).token(for: LeaseQuery.fingerprint)
+            CursorPosition(revision: .zero, anchor: .key(Array($0.utf8))).token(for: LeaseQuery.fingerprint)
         }
         var response = json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
@@ -104,7 +105,7 @@ extension NativeAPI {
             json.beginArray()
             for lease in leases {
                 json.beginObject()
-                write(lease, left: remaining(lease, context), to: &json)
+                write(lease, remaining: remaining(lease, context), to: &json)
                 json.endObject()
             }
             json.endArray()
@@ -116,31 +117,32 @@ extension NativeAPI {
         return response
     }
 
-    private func remaining(_ lease: Lease, _ context: AnswerContext) -> (String, Int64)? {
+    private func remaining(_ lease: Lease, _ context: ResponseContext) -> (String, Int64)? {
         context.timeLeft?(lease.timer).map { ("remaining_ms", $0) }
     }
 
-    private func write(_ lease: Lease, left: (name: String, milliseconds: Int64)?, to json: inout JSONWriter)
-    {
+    private func write(
+        _ lease: Lease, remaining: (name: String, milliseconds: Int64)?, to json: inout JSONWriter
+    ) {
         json.field("id", lease.id)
-        json.field("ttl_ms", lease.terms.timeToLive)
-        if let left { json.field(left.name, left.milliseconds) }
+        json.field("ttl_ms", lease.settings.timeToLive)
+        if let remaining { json.field(remaining.name, remaining.milliseconds) }
         json.field("granted_revision", lease.grantedRevision.rawValue)
         json.field("granted_at", lease.grantedAt.rfc3339)
-        if !lease.terms.name.isEmpty { json.field("name", lease.terms.name) }
-        if !lease.terms.meta.isEmpty { json.field("meta", lease.terms.meta) }
-        if lease.terms.end == .release { json.field("on_expire", "release") }
-        if lease.terms.lockDelay > 0 { json.field("lock_delay_ms", lease.terms.lockDelay) }
+        if !lease.settings.name.isEmpty { json.field("name", lease.settings.name) }
+        if !lease.settings.meta.isEmpty { json.field("meta", lease.settings.meta) }
+        if lease.settings.end == .release { json.field("on_expire", "release") }
+        if lease.settings.lockDelay > 0 { json.field("lock_delay_ms", lease.settings.lockDelay) }
         if lease.isPrivate { json.field("private", true) }
     }
 }
 
 // MARK: - Hold streams
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Turns a write's response into the head of a hold stream. The response body becomes the first line.
-    public func renderHold(_ answer: HTTP.Response) -> HTTP.Response {
-        var head = answer
+    public func renderHold(_ response: HTTP.Response) -> HTTP.Response {
+        var head = response
         head.setField("Content-Type", "application/x-ndjson")
         head.addField("X-Accel-Buffering", "no" as StaticString)
         return head
@@ -159,10 +161,10 @@ extension NativeAPI {
     }
 
     /// Renders the last line of a stream that ends because the node shuts down.
-    public func byeLine() -> [UInt8] { Array("{\"bye\":\"shutting_down\"}\n".utf8) }
+    public func shutdownLine() -> [UInt8] { Array("{\"bye\":\"shutting_down\"}\n".utf8) }
 
     /// Renders the last line of a stream that ends with an error.
-    public func errorLine(_ code: ProblemCode, detail: String, context: AnswerContext) -> [UInt8] {
+    public func errorLine(_ code: ProblemCode, detail: String, context: ResponseContext) -> [UInt8] {
         let body = problem(code, detail: detail, context: context).body
         var line = Array("{\"error\":".utf8)
         line += body.last == UInt8(ascii: "\n") ? body.dropLast() : body[...]

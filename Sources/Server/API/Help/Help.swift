@@ -2,7 +2,7 @@
 
 /// Plain-text help for curl users.
 enum Help {
-    static func cheatSheet(_ settings: NativeAPI.Settings) -> String {
+    static func cheatSheet(_ settings: HTTPAPI.Settings) -> String {
         """
         parley \(settings.version), node \(settings.nodeName) of cluster \(settings.clusterName)
 

@@ -5,51 +5,52 @@ import HTTP
 import JSON
 import Primitives
 
-extension NativeAPI {
-    func meta(_ route: RouteID, _ asked: Asked) throws(Problem) -> HTTP.Response {
+extension HTTPAPI {
+    func meta(_ route: RouteID, _ request: RequestContext) throws(Problem) -> HTTP.Response {
         switch route {
         case .root:
             // Browsers list text/html explicitly, whereas curl accepts any type.
-            let isForPage = AcceptedTypes(of: asked.request).names("text/html", before: "text/plain")
+            let prefersHTML = AcceptedTypes(of: request.http).prefers("text/html", over: "text/plain")
             var response =
-                isForPage
-                ? Page.redirect : page(Help.withPermissions(Help.cheatSheet(settings), topic: ""), asked)
+                prefersHTML
+                ? WebUI.redirect
+                : plainText(Help.withPermissions(Help.cheatSheet(settings), topic: ""), request)
             response.addField("Vary", "Accept" as StaticString)
             return response
-        case .help: return page(Help.overview, asked)
+        case .help: return plainText(Help.overview, request)
         case .helpTopic:
-            let topic = try asked.name("topic")
+            let topic = try request.name("topic")
             guard let text = Help.topics.first(where: { $0.name == topic })?.text else {
                 let names = Help.topics.map(\.name)
-                let suggestion = nearest(to: topic, among: names).map { "; did you mean \($0)?" } ?? ""
+                let suggestion = closestMatch(to: topic, among: names).map { "; did you mean \($0)?" } ?? ""
                 throw Problem(
                     .noSuchRoute,
                     "there is no help on '\(readable(topic.utf8))'\(suggestion) Topics: "
                         + names.joined(separator: ", "))
             }
-            return page(Help.withPermissions(text, topic: topic), asked)
-        case .problems: return document(asked) { write(problemsTo: &$0) }
+            return plainText(Help.withPermissions(text, topic: topic), request)
+        case .problems: return document(request) { write(problemsTo: &$0) }
         case .problem:
-            let name = try asked.name("code")
+            let name = try request.name("code")
             guard let code = ProblemCode(name: name) else {
                 throw Problem(
                     .noSuchRoute, "there is no problem called '\(readable(name.utf8))'; see /problems")
             }
-            return document(asked) { write(code.entry, to: &$0) }
+            return document(request) { write(code.entry, to: &$0) }
         case .openAPI:
             var response = HTTP.Response(
-                status: 200, contentType: "application/json", body: NativeAPI.openAPIDocument)
+                status: 200, contentType: "application/json", body: HTTPAPI.openAPIDocument)
             response.addField("Cache-Control", "no-store" as StaticString)
-            addOrigin(to: &response, traits: asked.traits)
+            addCORSHeaders(to: &response, traits: request.traits)
             return response
         case .version:
-            return document(asked) { json in
+            return document(request) { json in
                 json.beginObject()
                 json.field("etcdserver", "3.5.21")
                 json.field("etcdcluster", "3.5.0")
                 json.endObject()
             }
-        default: return document(asked) { write(infoTo: &$0) }
+        default: return document(request) { write(infoTo: &$0) }
         }
     }
 
@@ -60,21 +61,21 @@ extension NativeAPI {
             UnsafeBufferPointer(start: parley_openapi_bytes(), count: Int(parley_openapi_count())))
     }
 
-    private func page(_ text: String, _ asked: Asked) -> HTTP.Response {
+    private func plainText(_ text: String, _ request: RequestContext) -> HTTP.Response {
         var response = HTTP.Response(
             status: 200, contentType: "text/plain; charset=utf-8", body: Array(text.utf8))
         response.addField("Cache-Control", "no-store" as StaticString)
-        addOrigin(to: &response, traits: asked.traits)
+        addCORSHeaders(to: &response, traits: request.traits)
         return response
     }
 
-    func document(_ asked: Asked, _ write: (inout JSONWriter) -> Void) -> HTTP.Response {
-        var json = JSONWriter(pretty: asked.traits.flags.contains(.pretty))
+    func document(_ request: RequestContext, _ write: (inout JSONWriter) -> Void) -> HTTP.Response {
+        var json = JSONWriter(pretty: request.traits.flags.contains(.pretty))
         write(&json)
         json.lineEnd()
         var response = HTTP.Response(status: 200, contentType: "application/json", body: json.take())
         response.addField("Cache-Control", "no-store" as StaticString)
-        addOrigin(to: &response, traits: asked.traits)
+        addCORSHeaders(to: &response, traits: request.traits)
         return response
     }
 

@@ -5,26 +5,27 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// `GET /compaction`.
-    func planCompaction(_ asked: Asked) throws(Problem) -> Plan {
+    func planCompaction(_ request: RequestContext) throws(Problem) -> Plan {
         .read(
             ReadPlan(
-                target: .compaction, freshness: try freshness(asked.parameters), wait: nil,
-                traits: asked.traits))
+                target: .compaction, freshness: try freshness(request.parameters), wait: nil,
+                traits: request.traits))
     }
 
     /// Plans `PATCH /compaction?max_revisions=1000`. Omitted settings are unchanged.
-    func planChangeCompaction(_ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planChangeCompaction(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         var command = HistoryCommand()
         if let value = parameters[.maxAge] {
-            guard let span = parseSpan(value), HistoryBounds.ages.contains(span.milliseconds) else {
+            guard let duration = parseDuration(value), HistoryBounds.ages.contains(duration.milliseconds)
+            else {
                 throw Problem(
                     .badDuration, "max_age must be a duration from 0 to 87600h, not '\(readable(value))'"
                 ).with("parameter", .text("max_age"))
             }
-            command.maximumAge = span.milliseconds
+            command.maximumAge = duration.milliseconds
         }
         command.minimumRevisions = try parameters.number(.minRevisions, in: HistoryBounds.revisions)
         command.maximumRevisions = try parameters.number(.maxRevisions, in: HistoryBounds.revisions)
@@ -34,19 +35,19 @@ extension NativeAPI {
                 .badRequest,
                 "nothing to change: set max_age, min_revisions, max_revisions or max_bytes")
         }
-        return .write(try write(.operation(.coordinate(.history(command))), .compaction, asked))
+        return .write(try write(.operation(.coordinate(.history(command))), .compaction, request))
     }
 
     /// Renders the response to a change of the retention settings.
     func render(
-        _ bounds: HistoryBounds, plan: WritePlan, context: AnswerContext
+        _ bounds: HistoryBounds, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        answer(plan, revision: context.revision, context: context) { json in write(bounds, to: &json) }
+        writeResponse(plan, revision: context.revision, context: context) { json in write(bounds, to: &json) }
     }
 
     /// Renders the retention settings and the current size of the history.
     func renderCompaction(
-        _ keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()

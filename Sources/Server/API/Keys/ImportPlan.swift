@@ -17,7 +17,7 @@ public struct ImportPlan: Sendable {
     /// What the node has to do next.
     public enum Step: Sendable {
         /// Commit this command, and pass its outcome to ``ImportPlan/record(_:)``.
-        case commit(Batch, once: OnceKey?)
+        case commit(Batch, idempotencyKey: IdempotencyKey?)
         /// Serve other requests, then call ``ImportPlan/next()`` again.
         case pause
         /// Render the response.
@@ -25,7 +25,7 @@ public struct ImportPlan: Sendable {
     }
 
     /// The timeout for the whole import.
-    public let timeout: Instant.Span
+    public let timeout: Instant.TimeAmount
     /// How to handle the request if another node is the leader.
     public let routing: Routing
     /// The client's response preferences.
@@ -33,7 +33,7 @@ public struct ImportPlan: Sendable {
     /// The request's path and query, for the location of a redirect.
     public let target: [UInt8]
     /// The request's idempotency key, from which each command's key is derived.
-    let once: OnceKey?
+    let idempotencyKey: IdempotencyKey?
     var reader: ImportReader
     var report = ImportReport()
     /// The number of commands that have an outcome.
@@ -54,11 +54,13 @@ public struct ImportPlan: Sendable {
     /// Does a bounded amount of work.
     public mutating func next() -> Step {
         guard rejection == nil else { return .finish }
-        if reader.batches.isEmpty { reader.readSome() }
+        if reader.batches.isEmpty { reader.readChunk() }
         if let skipReason {
             while !reader.batches.isEmpty { reportBatch(.failed(skipReason)) }
         }
-        if let batch = reader.batches.first { return .commit(batch, once: once?.part(committed)) }
+        if let batch = reader.batches.first {
+            return .commit(batch, idempotencyKey: idempotencyKey?.part(committed))
+        }
         // Until there is a command, keep the bad lines for the "no line can be imported" error.
         if committed > 0 { report.add(reader.takeReportableBadLines()) }
         guard reader.isAtEnd, committed == 0 || reader.badLines.isEmpty else { return .pause }
@@ -72,9 +74,10 @@ public struct ImportPlan: Sendable {
         case .failed where committed == 0: rejection = outcome
         // Skip the remaining lines, so that an import is never applied out of order.
         case .failed: skipReason = .noLeader
-        case .outcome(.refused(let refusal)) where committed == 0 && !refusal.isOfOneKey: rejection = outcome
+        case .outcome(.rejected(let reason)) where committed == 0 && !reason.affectsOnlyOneKey:
+            rejection = outcome
         // The idempotency key was used for a different request, or was cancelled.
-        case .outcome(.refused) where once != nil: skipReason = .overloaded
+        case .outcome(.rejected) where idempotencyKey != nil: skipReason = .overloaded
         case .outcome: break
         }
         committed += 1
@@ -83,9 +86,9 @@ public struct ImportPlan: Sendable {
 
     private mutating func reportBatch(_ outcome: BatchOutcome) {
         let batch = reader.takeBatch()
-        for (place, line) in batch.lines.enumerated() {
+        for (index, line) in batch.lines.enumerated() {
             report.add(reader.takeBadLines(before: line))
-            report.add(line: line, place: place, of: outcome)
+            report.add(line: line, index: index, of: outcome)
         }
     }
 }
@@ -98,9 +101,9 @@ public enum BatchOutcome: Sendable {
     case failed(ProblemCode)
 }
 
-extension Refusal {
+extension Rejection {
     /// Whether the rejection concerns only this command's key, and not the other lines.
-    fileprivate var isOfOneKey: Bool {
+    fileprivate var affectsOnlyOneKey: Bool {
         switch self {
         case .preconditionFailed, .coordination: true
         default: false

@@ -14,12 +14,12 @@ extension TransactionReader {
     }
 
     /// The lock and lease fields of a guard that is being parsed.
-    private struct Holding {
-        var seat: SeatName?
+    private struct LockAndLeaseFields {
+        var lock: LockID?
         var token: (isWanted: Bool, number: UInt64)?
         var lease: (isWanted: Bool, id: String)?
 
-        var isEmpty: Bool { seat == nil && token == nil && lease == nil }
+        var isEmpty: Bool { lock == nil && token == nil && lease == nil }
     }
 
     private static let guardNames = [
@@ -30,10 +30,12 @@ extension TransactionReader {
     mutating func condition(_ path: String) throws -> Transaction.Condition {
         var target = Target(path)
         var subject: Subject?
-        var holding = Holding()
+        var fields = LockAndLeaseFields()
         try reader.beginObject()
         while let name = try reader.nextName() {
-            if try target.take(name, &reader) || take(name, path, &holding) { continue }
+            if try target.parseMember(name, &reader) || parseLockOrLeaseMember(name, path, &fields) {
+                continue
+            }
             guard Self.guardNames.contains(name) else {
                 throw Problem.unknownMember(name, under: path + ".", among: Self.guardNames)
             }
@@ -42,7 +44,7 @@ extension TransactionReader {
             }
             subject = try self.subject(name, "\(path).\(name)")
         }
-        if !holding.isEmpty { return try condition(holding, target, subject, path) }
+        if !fields.isEmpty { return try condition(fields, target, subject, path) }
         guard let subject else {
             throw Problem.invalid(
                 path, "compares nothing; it needs one of revision, version, value, absent, …")
@@ -52,7 +54,7 @@ extension TransactionReader {
         }
         let key = try target.key(limits)
         switch subject {
-        case .exists(let isWanted): return .version(key: key, isWanted ? .greater : .equal, 0)
+        case .exists(let expected): return .version(key: key, expected ? .greater : .equal, 0)
         case .number("revision", let comparison, let number): return .revision(key: key, comparison, number)
         case .number("create_revision", let comparison, let number):
             return .createRevision(key: key, comparison, number)
@@ -62,49 +64,51 @@ extension TransactionReader {
     }
 
     /// Parses a guard's lock or lease member. Returns false if `name` is not one of them.
-    private mutating func take(_ name: String, _ path: String, _ holding: inout Holding) throws -> Bool {
+    private mutating func parseLockOrLeaseMember(
+        _ name: String, _ path: String, _ fields: inout LockAndLeaseFields
+    ) throws -> Bool {
         switch name {
         case "lock", "election", "semaphore":
             let text = try reader.string()
-            guard Store.Limits.isName(text) else {
+            guard Store.Limits.isValidName(text) else {
                 throw Problem.invalid(
                     "\(path).\(name)",
                     "must be a name of 1 to \(Store.Limits.nameBytes) bytes without control characters")
             }
-            guard holding.seat == nil, let kind = SeatKind(name: name) else {
+            guard fields.lock == nil, let kind = LockKind(name: name) else {
                 throw Problem.invalid(
                     path, "names more than one lock, election or semaphore; write a guard for each")
             }
-            holding.seat = SeatName(kind, text)
+            fields.lock = LockID(kind, text)
         case "token":
-            let (comparison, number) = try compared("\(path).token") { try $0.uint64() }
-            holding.token = (try Self.isEquality(comparison, "\(path).token"), number)
+            let (comparison, number) = try parseComparison("\(path).token") { try $0.uint64() }
+            fields.token = (try Self.isEquality(comparison, "\(path).token"), number)
         case "lease":
-            let (comparison, id) = try compared("\(path).lease") { try $0.string() }
-            guard id.isEmpty || Store.Limits.isLeaseID(id) else {
+            let (comparison, id) = try parseComparison("\(path).lease") { try $0.string() }
+            guard id.isEmpty || Store.Limits.isValidLeaseID(id) else {
                 throw Problem.invalid(
                     "\(path).lease", "must be a lease id of at most \(Store.Limits.leaseIDBytes) bytes")
             }
-            holding.lease = (try Self.isEquality(comparison, "\(path).lease"), id)
+            fields.lease = (try Self.isEquality(comparison, "\(path).lease"), id)
         default: return false
         }
         return true
     }
 
     private func condition(
-        _ holding: Holding, _ target: Target, _ subject: Subject?, _ path: String
+        _ fields: LockAndLeaseFields, _ target: Target, _ subject: Subject?, _ path: String
     ) throws -> Transaction.Condition {
-        switch (holding.seat, holding.token, holding.lease, subject) {
-        case (let seat?, let token?, nil, nil) where target.isEmpty:
-            return .held(Fence(seat, token: token.number), isWanted: token.isWanted)
-        case (nil, nil, let lease?, .exists(let isWanted)?) where target.isEmpty:
+        switch (fields.lock, fields.token, fields.lease, subject) {
+        case (let lock?, let token?, nil, nil) where target.isEmpty:
+            return .held(Fence(lock, token: token.number), expected: token.isWanted)
+        case (nil, nil, let lease?, .exists(let expected)?) where target.isEmpty:
             guard lease.isWanted, !lease.id.isEmpty else {
                 throw Problem.invalid(
                     "\(path).lease", "must be the id of the lease whose existence is checked")
             }
-            return .leaseExists(lease.id, isWanted: isWanted)
+            return .leaseExists(lease.id, expected: expected)
         case (nil, nil, let lease?, nil):
-            return .lease(key: try target.key(limits), lease.id, isWanted: lease.isWanted)
+            return .lease(key: try target.key(limits), lease.id, expected: lease.isWanted)
         case (_?, nil, _, _): throw Problem.invalid(path + ".token", "is missing")
         case (nil, _?, _, _):
             throw Problem.invalid(
@@ -125,7 +129,7 @@ extension TransactionReader {
     /// Parses a lease ID.
     mutating func leaseID(_ path: String) throws -> String {
         let id = try reader.string()
-        guard Store.Limits.isLeaseID(id) else {
+        guard Store.Limits.isValidLeaseID(id) else {
             throw Problem.invalid(path, "must be a lease id of 1 to \(Store.Limits.leaseIDBytes) bytes")
         }
         return id
@@ -135,32 +139,32 @@ extension TransactionReader {
         switch name {
         case "absent", "exists": return .exists(try reader.bool() == (name == "exists"))
         case "value":
-            let (comparison, value) = try compared(path) { try $0.bytes() }
+            let (comparison, value) = try parseComparison(path) { try $0.bytes() }
             return .value(comparison, value)
         case "value_b64":
-            let (comparison, value) = try compared(path) { try $0.base64() }
+            let (comparison, value) = try parseComparison(path) { try $0.base64() }
             return .value(comparison, value)
         default:
-            let (comparison, number) = try compared(path) { try $0.uint64() }
+            let (comparison, number) = try parseComparison(path) { try $0.uint64() }
             return .number(name, comparison, number)
         }
     }
 
     /// Parses a comparison such as `{"gt":…}`, or a bare value, which means equality.
-    private mutating func compared<Value>(
+    private mutating func parseComparison<Value>(
         _ path: String, _ read: (inout JSONReader) throws -> Value
     ) throws -> (Transaction.Comparison, Value) {
         guard try reader.peek() == .object else { return (.equal, try read(&reader)) }
         var found: (Transaction.Comparison, Value)?
         try reader.beginObject()
         while let name = try reader.nextName() {
-            guard let place = Self.comparators.firstIndex(of: name) else {
+            guard let index = Self.comparators.firstIndex(of: name) else {
                 throw Problem.unknownMember(name, under: path + ".", among: Self.comparators)
             }
             guard found == nil else {
                 throw Problem.invalid(path, "has more than one comparison; write a guard for each")
             }
-            found = (Transaction.Comparison.allCases[place], try read(&reader))
+            found = (Transaction.Comparison.allCases[index], try read(&reader))
         }
         guard let found else { throw Problem.invalid(path, "is an empty comparison") }
         return found

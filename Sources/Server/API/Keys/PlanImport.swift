@@ -6,19 +6,20 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
-    func planImport(_ asked: Asked) throws(Problem) -> Plan {
+extension HTTPAPI {
+    func planImport(_ request: RequestContext) throws(Problem) -> Plan {
         enum Mode: String { case upsert, create }
-        let mode = try asked.parameters.choice(.mode, of: Mode.self, words: "upsert or create")
+        let mode = try request.parameters.choice(.mode, of: Mode.self, expected: "upsert or create")
         var reader = ImportReader(
-            asked.request.body, limits: settings.limits, createOnly: mode == .create,
-            fences: try fences(asked))
-        reader.readSome()
+            request.http.body, limits: settings.limits, createOnly: mode == .create,
+            fences: try fences(request))
+        reader.readChunk()
         if reader.isAtEnd, reader.batches.isEmpty { throw reader.nothingToImport }
         return .importLines(
             ImportPlan(
-                timeout: try timeout(asked.parameters), routing: try routing(asked.parameters),
-                traits: asked.traits, target: asked.target, once: try onceKey(asked), reader: reader))
+                timeout: try timeout(request.parameters), routing: try routing(request.parameters),
+                traits: request.traits, target: request.target,
+                idempotencyKey: try fingerprintedIdempotencyKey(request), reader: reader))
     }
 }
 
@@ -40,11 +41,11 @@ struct ImportReader: Sendable {
     private(set) var badLines: ArraySlice<BadLine> = []
     /// Bad lines beyond ``ImportReport/maxListedFailures``, which are only counted.
     private(set) var droppedBadLines = 0
-    private var keptBadLines = 0
+    private var retainedBadLines = 0
     private let body: [UInt8]
     private var offset = 0
     private var lineNumber = 0
-    private let limits: NativeAPI.Limits
+    private let limits: HTTPAPI.Limits
     private let createOnly: Bool
     private let fences: [Fence]
     private var puts: [BatchPut] = []
@@ -52,7 +53,7 @@ struct ImportReader: Sendable {
     private var keys: Set<[UInt8]> = []
     private var bytes = 0
 
-    init(_ body: [UInt8], limits: NativeAPI.Limits, createOnly: Bool, fences: [Fence]) {
+    init(_ body: [UInt8], limits: HTTPAPI.Limits, createOnly: Bool, fences: [Fence]) {
         self.body = body
         self.limits = limits
         self.createOnly = createOnly
@@ -75,7 +76,7 @@ struct ImportReader: Sendable {
     }
 
     /// Parses the next few lines.
-    mutating func readSome() {
+    mutating func readChunk() {
         let (lastLine, lastOffset) = (lineNumber + Self.linesPerStep, offset + Self.bytesPerStep)
         while !isAtEnd, lineNumber < lastLine, offset < lastOffset {
             let end = body[offset...].firstIndex(of: UInt8(ascii: "\n")) ?? body.count
@@ -86,9 +87,9 @@ struct ImportReader: Sendable {
             switch put(line) {
             case .success((let put, let lease?)): add(put, under: lease, line: lineNumber)
             case .success((let put, nil)): add(put, line: lineNumber)
-            case .failure where keptBadLines == ImportReport.maxListedFailures: droppedBadLines += 1
+            case .failure where retainedBadLines == ImportReport.maxListedFailures: droppedBadLines += 1
             case .failure(let problem):
-                keptBadLines += 1
+                retainedBadLines += 1
                 badLines.append(BadLine(line: lineNumber, code: problem.code, detail: problem.detail))
             }
         }
@@ -164,7 +165,7 @@ struct ImportReader: Sendable {
                     Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
             }
             let lease = fields.lease
-            if lease != nil { try NativeAPI.check(leased: key) }
+            if lease != nil { try HTTPAPI.check(leased: key) }
             return .success((BatchPut(key: key, value: value, type: fields.type), lease))
         } catch {
             return .failure(error)
@@ -182,11 +183,11 @@ private struct LineFields {
 
     /// The key's lease: a private one if the line has a TTL, otherwise the named one.
     var lease: LeaseChoice? {
-        timeToLive.map { .own(milliseconds: $0) } ?? leaseID.map { .existing($0) }
+        timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existing($0) }
     }
 
     /// Exported fields that an import ignores, because it assigns new revisions.
-    private static let told: Set<String> = ["revision", "create_revision", "version", "size"]
+    private static let ignoredFields: Set<String> = ["revision", "create_revision", "version", "size"]
 
     mutating func read(_ line: ArraySlice<UInt8>) throws(Problem) {
         do {
@@ -203,7 +204,7 @@ private struct LineFields {
                 case "ttl_ms": timeToLive = try Self.checked(timeToLive: reader.int64())
                 // Clamp to a valid TTL, so that a key that had almost expired is still imported.
                 case "remaining_ms": timeToLive = min(max(try reader.int64(), 1_000), 86_400_000)
-                case let name where Self.told.contains(name): try reader.skip()
+                case let name where Self.ignoredFields.contains(name): try reader.skip()
                 default: throw Self.unknown(name)
                 }
             }
@@ -219,8 +220,10 @@ private struct LineFields {
     }
 
     private static func checked(type: String) throws(Problem) -> String? {
-        guard type.utf8.count <= Store.Limits.typeBytes, type.utf8.allSatisfy({ 32...126 ~= $0 }) else {
-            throw Problem(.badJSON, "content_type must be at most \(Store.Limits.typeBytes) bytes of ASCII")
+        guard type.utf8.count <= Store.Limits.contentTypeBytes, type.utf8.allSatisfy({ 32...126 ~= $0 })
+        else {
+            throw Problem(
+                .badJSON, "content_type must be at most \(Store.Limits.contentTypeBytes) bytes of ASCII")
         }
         return type.isEmpty ? nil : type
     }
@@ -233,7 +236,7 @@ private struct LineFields {
     }
 
     private static func checked(lease: String) throws(Problem) -> String {
-        guard Store.Limits.isLeaseID(lease) else {
+        guard Store.Limits.isValidLeaseID(lease) else {
             throw Problem(.badJSON, "lease must be an id of 1 to \(Store.Limits.leaseIDBytes) bytes")
         }
         return lease

@@ -4,11 +4,11 @@ import HTTP
 import Primitives
 import Store
 
-extension NativeAPI {
-    func planGet(_ asked: Asked) throws(Problem) -> Plan {
-        let key = try checked(key: asked.capture)
-        let parameters = asked.parameters
-        if try parameters.flag(.history) { return .read(try history(of: key, asked)) }
+extension HTTPAPI {
+    func planGet(_ request: RequestContext) throws(Problem) -> Plan {
+        let key = try checked(key: request.capture)
+        let parameters = request.parameters
+        if try parameters.flag(.history) { return .read(try history(of: key, request)) }
         for name in [Parameter.limit, .cursor] where parameters[name] != nil {
             throw Problem(.badRequest, "\(name.rawValue) can only be used with history")
         }
@@ -17,62 +17,62 @@ extension NativeAPI {
         let at = try instant(parameters)
         query.meta = try parameters.flag(.meta)
         query.after = try parameters.revision(.after, orZero: true)
-        query.ifNoneMatch = try EntityTags.read("if-none-match", of: asked.request)
-        query.ifMatch = try EntityTags.read("if-match", of: asked.request)
+        query.ifNoneMatch = try EntityTags.read("if-none-match", of: request.http)
+        query.ifMatch = try EntityTags.read("if-match", of: request.http)
         if query.after != nil && query.ifNoneMatch != nil {
             throw Problem(.badRequest, "after and If-None-Match are mutually exclusive")
         }
-        try parameters.refuse(.wait, .after, with: .rev)
+        try parameters.reject(.wait, .after, with: .rev)
         let isConditional = query.after != nil || query.ifNoneMatch != nil
         return .read(
             ReadPlan(
                 target: .key(query), freshness: try freshness(parameters),
-                wait: try wait(parameters, isConditional: isConditional && at == nil), traits: asked.traits,
+                wait: try wait(parameters, isConditional: isConditional && at == nil), traits: request.traits,
                 at: at))
     }
 
-    private func history(of key: [UInt8], _ asked: Asked) throws(Problem) -> ReadPlan {
-        let parameters = asked.parameters
-        try parameters.refuse(.meta, .wait, .after, with: .history)
+    private func history(of key: [UInt8], _ request: RequestContext) throws(Problem) -> ReadPlan {
+        let parameters = request.parameters
+        try parameters.reject(.meta, .wait, .after, with: .history)
         let at = try instant(parameters)
         var last = try parameters.revision(.rev)
         var after: Revision?
         if let cursor = parameters[.cursor] {
-            try parameters.refuse(.rev, .at, with: .cursor)
+            try parameters.reject(.rev, .at, with: .cursor)
             let position = CursorPosition(cursor, of: fnv1a(key))
-            guard let position, case .history(let revision) = position.place else {
-                throw parameters.bad(.cursor, cursor, "must be the 'next' value from this key's history")
+            guard let position, case .history(let revision) = position.anchor else {
+                throw parameters.invalid(.cursor, cursor, "must be the 'next' value from this key's history")
             }
             after = revision
             if position.revision > .zero { last = position.revision }
         }
         let query = HistoryQuery(
             key: key, limit: try limit(parameters) ?? settings.limits.pageCount, after: after,
-            last: last, link: PageLink(asked.request))
+            last: last, link: PageLink(request.http))
         return ReadPlan(
-            target: .history(query), freshness: try freshness(parameters), wait: nil, traits: asked.traits,
+            target: .history(query), freshness: try freshness(parameters), wait: nil, traits: request.traits,
             at: at)
     }
 
     /// Returns the time that `at` specifies, if any.
     private func instant(_ parameters: Parameters) throws(Problem) -> WallTime? {
-        try parameters.refuse(.rev, .wait, .after, with: .at)
+        try parameters.reject(.rev, .wait, .after, with: .at)
         return try parameters.instant(.at)
     }
 
-    func planList(_ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planList(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         let (range, prefixCount) = try range(parameters)
-        var query = RangeQuery(range: range, link: PageLink(asked.request))
+        var query = RangeQuery(range: range, link: PageLink(request.http))
         query.prefixCount = prefixCount
         query.revision = try parameters.revision(.rev)
         let at = try instant(parameters)
         query.since = try parameters.revision(.since, orZero: true)
         query.after = try parameters.revision(.after, orZero: true)
-        try parameters.refuse(.keys, .delimiter, .limit, .cursor, .sort, .order, .since, with: .count)
-        try parameters.refuse(.wait, .after, with: .rev)
-        try parameters.refuse(.wait, .after, with: .cursor)
-        try parameters.refuse(.sort, .order, .since, with: .delimiter)
+        try parameters.reject(.keys, .delimiter, .limit, .cursor, .sort, .order, .since, with: .count)
+        try parameters.reject(.wait, .after, with: .rev)
+        try parameters.reject(.wait, .after, with: .cursor)
+        try parameters.reject(.sort, .order, .since, with: .delimiter)
         if try parameters.flag(.count) {
             query.content = .count
         } else if try parameters.flag(.keys) {
@@ -81,10 +81,10 @@ extension NativeAPI {
         enum Order: String { case asc, desc }
         query.sort =
             try parameters.choice(
-                .sort, of: RangeQuery.Sort.self, words: "key, revision, create, version or value") ?? .key
-        query.descending = try parameters.choice(.order, of: Order.self, words: "asc or desc") == .desc
+                .sort, of: RangeQuery.Sort.self, expected: "key, revision, create, version or value") ?? .key
+        query.descending = try parameters.choice(.order, of: Order.self, expected: "asc or desc") == .desc
         try readDelimiter(parameters, into: &query)
-        let isLines = asked.traits.flags.contains(.lines)
+        let isLines = request.traits.flags.contains(.lines)
         query.limit = try limit(parameters) ?? (isLines ? nil : settings.limits.pageCount)
         if query.limit == nil, query.sort != .key || query.descending || query.delimiter != nil {
             throw Problem(
@@ -92,37 +92,38 @@ extension NativeAPI {
                 "an NDJSON listing needs limit when it uses delimiter or is not in ascending key order")
         }
         if let cursor = parameters[.cursor] {
-            guard let position = CursorPosition(cursor, of: query.fingerprint), position.fits(query) else {
-                throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same list")
+            guard let position = CursorPosition(cursor, of: query.fingerprint), position.isValid(query) else {
+                throw parameters.invalid(.cursor, cursor, "must be the 'next' value from the same list")
             }
-            try parameters.refuse(.rev, .at, with: .cursor)
+            try parameters.reject(.rev, .at, with: .cursor)
             query.position = position
             query.revision = position.revision
         }
         return .read(
             ReadPlan(
                 target: .range(query), freshness: try freshness(parameters),
-                wait: try wait(parameters, isConditional: query.after != nil), traits: asked.traits, at: at))
+                wait: try wait(parameters, isConditional: query.after != nil), traits: request.traits, at: at)
+        )
     }
 
     private func readDelimiter(_ parameters: Parameters, into query: inout RangeQuery) throws(Problem) {
         guard let delimiter = parameters[.delimiter] else { return }
         guard !delimiter.isEmpty, delimiter.count <= 64 else {
-            throw parameters.bad(.delimiter, delimiter, "must be 1 to 64 bytes")
+            throw parameters.invalid(.delimiter, delimiter, "must be 1 to 64 bytes")
         }
         query.delimiter = delimiter
     }
 
     /// Returns the long-poll timeout. Only a conditional read has something to wait for.
-    private func wait(_ parameters: Parameters, isConditional: Bool) throws(Problem) -> Instant.Span? {
-        let most = settings.limits.maximumWait
-        if let wait = try parameters.span(.wait, most: most) {
+    private func wait(_ parameters: Parameters, isConditional: Bool) throws(Problem) -> Instant.TimeAmount? {
+        let maximum = settings.limits.maximumWait
+        if let wait = try parameters.duration(.wait, maximum: maximum) {
             guard isConditional else {
                 throw Problem(
                     .badRequest, "wait needs after= or If-None-Match to define which change to wait for")
             }
             return wait
         }
-        return isConditional ? parameters.preferredWait.map { min($0, most) } : nil
+        return isConditional ? parameters.preferredWait.map { min($0, maximum) } : nil
     }
 }

@@ -4,29 +4,31 @@ import HTTP
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// `GET /requests/{id}`.
-    func planRequest(_ asked: Asked) throws(Problem) -> Plan {
+    func planRequest(_ request: RequestContext) throws(Problem) -> Plan {
         .read(
             ReadPlan(
-                target: .request(try requestName(asked), shown: asked.capture),
-                freshness: try freshness(asked.parameters), wait: nil, traits: asked.traits))
+                target: .request(try requestName(request), displayID: request.capture),
+                freshness: try freshness(request.parameters), wait: nil, traits: request.traits))
     }
 
     /// `POST /requests/{id}/cancel`.
-    func planCancelRequest(_ asked: Asked) throws(Problem) -> Plan {
+    func planCancelRequest(_ request: RequestContext) throws(Problem) -> Plan {
         .write(
             try write(
-                .operation(.coordinate(.cancel(try requestName(asked)))), .request(asked.capture), asked))
+                .operation(.coordinate(.cancel(try requestName(request)))), .request(request.capture), request
+            ))
     }
 
-    private func requestName(_ asked: Asked) throws(Problem) -> RequestName {
-        let name = try asked.name("request id")
+    private func requestName(_ request: RequestContext) throws(Problem) -> RequestReference {
+        let name = try request.name("request id")
         if name.hasPrefix("key:") {
             let key = name.dropFirst(4)
-            guard OnceKey.isValid(Array(key.utf8)) else {
+            guard IdempotencyKey.isValid(Array(key.utf8)) else {
                 throw Problem(
-                    .badRequest, "an idempotency key must be 1 to \(OnceKey.mostBytes) visible characters")
+                    .badRequest,
+                    "an idempotency key must be 1 to \(IdempotencyKey.maxBytes) visible characters")
             }
             return .key(String(key), principal: "")
         }

@@ -5,14 +5,14 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
-    func planTransaction(_ asked: Asked) throws(Problem) -> Plan {
-        try expectJSON(asked.request)
-        let parameters = asked.parameters
-        let transaction = try TransactionReader.read(asked.request.body, limits: settings.limits)
+extension HTTPAPI {
+    func planTransaction(_ request: RequestContext) throws(Problem) -> Plan {
+        try expectJSON(request.http)
+        let parameters = request.parameters
+        let transaction = try TransactionReader.read(request.http.body, limits: settings.limits)
         let isDryRun = try parameters.flag(.dryRun)
         if transaction.isReadOnly || isDryRun {
-            try refuseFences(asked, "a transaction that changes nothing")
+            try rejectFences(request, "a transaction that changes nothing")
             for name in [Parameter.redirect, .forward] where parameters[name] != nil {
                 throw Problem(
                     .badRequest, "\(name.rawValue) is only for writes; any node can serve this request"
@@ -22,23 +22,23 @@ extension NativeAPI {
             return .read(
                 ReadPlan(
                     target: .transaction(transaction), freshness: try freshness(parameters), wait: nil,
-                    traits: asked.traits))
+                    traits: request.traits))
         }
         for name in [Parameter.consistency, .maxLag, .or, .minRevision] where parameters[name] != nil {
             throw Problem(.badRequest, "\(name.rawValue) is only for read-only transactions and dry runs")
                 .with("parameter", .text(name.rawValue))
         }
-        return .write(try write(.operation(.transaction(transaction)), .transaction(transaction), asked))
+        return .write(try write(.operation(.transaction(transaction)), .transaction(transaction), request))
     }
 }
 
 /// Parses `{"if":[guard…],"then":[op…],"else":[op…]}`.
 struct TransactionReader {
     var reader: JSONReader
-    let limits: NativeAPI.Limits
+    let limits: HTTPAPI.Limits
 
     /// Parses a whole request body.
-    static func read(_ json: [UInt8], limits: NativeAPI.Limits) throws(Problem) -> Transaction {
+    static func read(_ json: [UInt8], limits: HTTPAPI.Limits) throws(Problem) -> Transaction {
         do {
             var reader = TransactionReader(reader: try JSONReader(json), limits: limits)
             let transaction = try reader.transaction("")
@@ -46,8 +46,8 @@ struct TransactionReader {
             guard transaction.isEncodable else {
                 throw Problem.invalid(
                     "",
-                    "may have at most \(Transaction.stepCount) operations and as many guards, nested "
-                        + "at most \(Transaction.depth) deep")
+                    "may have at most \(Transaction.maxSteps) operations and as many guards, nested "
+                        + "at most \(Transaction.maxDepth) deep")
             }
             if let key = transaction.overlap {
                 throw Problem(
@@ -59,7 +59,7 @@ struct TransactionReader {
         } catch { throw Problem(reading: error) }
     }
 
-    private init(reader: JSONReader, limits: NativeAPI.Limits) {
+    private init(reader: JSONReader, limits: HTTPAPI.Limits) {
         self.reader = reader
         self.limits = limits
     }
@@ -88,8 +88,8 @@ struct TransactionReader {
         var elements: [Element] = []
         try reader.beginArray()
         while try reader.nextElement() {
-            guard elements.count < Transaction.stepCount else {
-                throw Problem.invalid(path, "may have at most \(Transaction.stepCount) elements")
+            guard elements.count < Transaction.maxSteps else {
+                throw Problem.invalid(path, "may have at most \(Transaction.maxSteps) elements")
             }
             elements.append(try read(&self, "\(path)[\(elements.count)]"))
         }
@@ -136,7 +136,7 @@ struct TransactionReader {
             case "value", "value_b64":
                 throw Problem.invalid(path, "may have only one of value and value_b64")
             case "prev": returnsPrevious = try reader.bool()
-            case "key", "key_b64": _ = try target.take(name, &reader)
+            case "key", "key_b64": _ = try target.parseMember(name, &reader)
             case "ttl", "ttl_ms", "lease", "keep_lease":
                 guard let choice = try leaseChoice(name, "\(path).\(name)") else { continue }
                 guard lease == nil else {
@@ -154,7 +154,7 @@ struct TransactionReader {
         }
         let key = try target.key(limits)
         guard let lease else { return .put(key: key, value: value, returnPrevious: returnsPrevious) }
-        try NativeAPI.check(leased: key)
+        try HTTPAPI.check(leased: key)
         return .leasedPut(key: key, value: value, returnPrevious: returnsPrevious, lease: lease)
     }
 
@@ -166,13 +166,13 @@ struct TransactionReader {
     private mutating func leaseChoice(_ name: String, _ path: String) throws -> LeaseChoice? {
         switch name {
         case "lease": return .existing(try leaseID(path))
-        case "keep_lease": return try reader.bool() ? .kept : nil
+        case "keep_lease": return try reader.bool() ? .current : nil
         case "ttl":
-            guard let span = parseSpan(Array(try reader.string().utf8)),
-                1_000...86_400_000 ~= span.milliseconds
+            guard let duration = parseDuration(Array(try reader.string().utf8)),
+                1_000...86_400_000 ~= duration.milliseconds
             else { throw Problem.invalid(path, "must be a string with a duration from 1s to 24h") }
-            return .own(milliseconds: span.milliseconds)
-        default: return .own(milliseconds: try number(path, 1_000...86_400_000))
+            return .dedicated(milliseconds: duration.milliseconds)
+        default: return .dedicated(milliseconds: try number(path, 1_000...86_400_000))
         }
     }
 
@@ -181,13 +181,13 @@ struct TransactionReader {
         var limit: UInt64?
         try reader.beginObject()
         while let name = try reader.nextName() {
-            if try target.take(name, &reader) { continue }
+            if try target.parseMember(name, &reader) { continue }
             guard name == "limit" else {
                 throw Problem.unknownMember(name, under: path + ".", among: Target.names + ["limit"])
             }
             limit = try reader.uint64()
-            guard 1...UInt64(Transaction.listCount) ~= limit ?? 0 else {
-                throw Problem.invalid(path + ".limit", "must be from 1 to \(Transaction.listCount)")
+            guard 1...UInt64(Transaction.maxListCount) ~= limit ?? 0 else {
+                throw Problem.invalid(path + ".limit", "must be from 1 to \(Transaction.maxListCount)")
             }
         }
         if target.isRange {
@@ -202,7 +202,7 @@ struct TransactionReader {
         var (returnsPrevious, all) = (false, false)
         try reader.beginObject()
         while let name = try reader.nextName() {
-            if try target.take(name, &reader) { continue }
+            if try target.parseMember(name, &reader) { continue }
             switch name {
             case "prev": returnsPrevious = try reader.bool()
             case "all": all = try reader.bool()
@@ -228,7 +228,7 @@ struct TransactionReader {
         while let name = try reader.nextName() {
             switch name {
             case "by": by = try reader.int64()
-            case "key", "key_b64": _ = try target.take(name, &reader)
+            case "key", "key_b64": _ = try target.parseMember(name, &reader)
             default: throw Problem.unknownMember(name, under: path + ".", among: ["key", "key_b64", "by"])
             }
         }
@@ -255,7 +255,7 @@ struct TransactionReader {
                 message.timeToLive = try number(path + ".ttl_ms", 1...Store.Limits.queueMilliseconds)
             case "dedupe":
                 let id = try reader.string()
-                guard Store.Limits.isDedupeID(id) else {
+                guard Store.Limits.isValidDedupeID(id) else {
                     throw Problem.invalid(path + ".dedupe", "must be 1 to \(Store.Limits.dedupeBytes) bytes")
                 }
                 message.dedupe = id
@@ -302,7 +302,7 @@ struct TransactionReader {
 
     private mutating func queueName(_ path: String) throws -> String {
         let name = try reader.string()
-        guard Store.Limits.isName(name) else {
+        guard Store.Limits.isValidName(name) else {
             throw Problem.invalid(
                 path + ".queue", "must be 1 to \(Store.Limits.nameBytes) bytes without control characters")
         }
@@ -335,7 +335,7 @@ struct Target {
     var isEmpty: Bool { key == nil && !isRange }
 
     /// Parses a key or range member. Returns false if `name` is not one of them.
-    mutating func take(_ name: String, _ reader: inout JSONReader) throws -> Bool {
+    mutating func parseMember(_ name: String, _ reader: inout JSONReader) throws -> Bool {
         switch name {
         case "key" where key == nil: key = try reader.bytes()
         case "key_b64" where key == nil: key = try reader.base64()
@@ -349,7 +349,7 @@ struct Target {
         return true
     }
 
-    func key(_ limits: NativeAPI.Limits) throws(Problem) -> [UInt8] {
+    func key(_ limits: HTTPAPI.Limits) throws(Problem) -> [UInt8] {
         guard let key, !isRange else {
             throw Problem.invalid(path + ".key", isRange ? "cannot be combined with a range" : "is missing")
         }
@@ -360,7 +360,7 @@ struct Target {
         return key
     }
 
-    func range(_ limits: NativeAPI.Limits) throws(Problem) -> KeyRange {
+    func range(_ limits: HTTPAPI.Limits) throws(Problem) -> KeyRange {
         guard isRange, key == nil, prefix == nil || (start == nil && end == nil) else {
             throw Problem.invalid(path, "needs prefix, or start and end, and nothing else")
         }

@@ -11,69 +11,69 @@ public struct WatchQuery: Sendable {
     /// The watch to start, which has at least one range.
     public let request: WatchRequest
     /// The last revision that the client received, if it is resuming a stream.
-    var seen: Revision?
+    var lastSeenRevision: Revision?
 }
 
-extension NativeAPI {
-    func planWatch(_ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
-        try parameters.refuse(.prefix, .start, .end, with: .key)
+extension HTTPAPI {
+    func planWatch(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
+        try parameters.reject(.prefix, .start, .end, with: .key)
         var part = try options(of: parameters)
         if let key = parameters[.key] {
             part.range = .only(try checked(key: key))
         } else {
             part.range = try range(parameters).range
         }
-        return try planWatch([part], asked)
+        return try planWatch([part], request)
     }
 
-    func planWatches(_ asked: Asked) throws(Problem) -> Plan {
-        try expectJSON(asked.request)
+    func planWatches(_ request: RequestContext) throws(Problem) -> Plan {
+        try expectJSON(request.http)
         let parts = try WatchReader.read(
-            asked.request.body, defaults: try options(of: asked.parameters), limits: settings.limits)
-        return try planWatch(parts, asked)
+            request.http.body, defaults: try options(of: request.parameters), limits: settings.limits)
+        return try planWatch(parts, request)
     }
 
     /// Parses the options that apply to every range.
-    private func options(of parameters: Parameters) throws(Problem) -> WatchPart {
-        var part = WatchPart(range: .all)
-        part.only = try parameters.choice(.only, of: WatchPart.Kind.self, words: "put or delete")
+    private func options(of parameters: Parameters) throws(Problem) -> WatchRange {
+        var part = WatchRange(range: .all)
+        part.only = try parameters.choice(.only, of: WatchRange.Kind.self, expected: "put or delete")
         part.isKeysOnly = try parameters.flag(.keys)
         part.withPrevious = try parameters.flag(.prev)
         return part
     }
 
-    private func planWatch(_ parts: [WatchPart], _ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
-        let format: WatchFormat = wantsEvents(asked.request) ? .events : .lines
-        let (start, seen) = (try start(parameters), try lastSeen(asked))
+    private func planWatch(_ parts: [WatchRange], _ requestContext: RequestContext) throws(Problem) -> Plan {
+        let parameters = requestContext.parameters
+        let format: WatchFormat = prefersEventStream(requestContext.http) ? .events : .lines
+        let (start, lastSeenRevision) = (try start(parameters), try lastSeen(requestContext))
         var request = WatchRequest(
             filter: WatchFilter(parts: parts, format: format),
-            start: seen.map { .from($0.next) } ?? start)
-        (request.most, request.wait) = try streamEnd(parameters)
-        if let interval = try parameters.span(.bookmarks, most: .seconds(3600)) {
+            start: lastSeenRevision.map { .from($0.next) } ?? start)
+        (request.maxRevisions, request.wait) = try streamEnd(parameters)
+        if let interval = try parameters.duration(.bookmarks, maximum: .seconds(3600)) {
             guard interval >= .milliseconds(100) else {
                 throw Problem(.badDuration, "bookmarks must be at least 100ms")
                     .with("parameter", .text(Parameter.bookmarks.rawValue))
             }
-            request.bookmarks = interval
+            request.bookmarkInterval = interval
         }
         return .read(
             ReadPlan(
-                target: .watch(WatchQuery(request: request, seen: seen)),
-                freshness: try freshness(parameters), wait: nil, traits: asked.traits))
+                target: .watch(WatchQuery(request: request, lastSeenRevision: lastSeenRevision)),
+                freshness: try freshness(parameters), wait: nil, traits: requestContext.traits))
     }
 
     private func start(_ parameters: Parameters) throws(Problem) -> WatchRequest.Start {
-        try parameters.refuse(.from, with: .snapshot)
+        try parameters.reject(.from, with: .snapshot)
         if try parameters.flag(.snapshot) { return .snapshot }
         return try parameters.revision(.from).map { .from($0) } ?? .now
     }
 
     /// Parses `Last-Event-ID`. It overrides the URL's start, because a reconnecting browser repeats the
     /// original URL.
-    private func lastSeen(_ asked: Asked) throws(Problem) -> Revision? {
-        guard let last = asked.request.field("last-event-id") else { return nil }
+    private func lastSeen(_ request: RequestContext) throws(Problem) -> Revision? {
+        guard let last = request.http.field("last-event-id") else { return nil }
         guard let revision = decimal(Array(last)), revision < .max else {
             throw Problem(
                 .badRequest, "Last-Event-ID must be an event id from a watch stream, not '\(readable(last))'"
@@ -87,18 +87,18 @@ extension NativeAPI {
 /// Parses `{"watches":[{"id":"x","prefix":"a/"},…]}`.
 private struct WatchReader {
     /// The maximum number of ranges per stream.
-    static let count = 128
-    static let idBytes = 128
+    static let maxRanges = 128
+    static let maxIDBytes = 128
 
     private static let names = ["id", "key", "key_b64", "prefix", "start", "end", "only", "keys", "prev"]
 
     private var reader: JSONReader
-    private let defaults: WatchPart
-    private let limits: NativeAPI.Limits
+    private let defaults: WatchRange
+    private let limits: HTTPAPI.Limits
 
     static func read(
-        _ json: [UInt8], defaults: WatchPart, limits: NativeAPI.Limits
-    ) throws(Problem) -> [WatchPart] {
+        _ json: [UInt8], defaults: WatchRange, limits: HTTPAPI.Limits
+    ) throws(Problem) -> [WatchRange] {
         do {
             var reader = WatchReader(reader: try JSONReader(json), defaults: defaults, limits: limits)
             let parts = try reader.watches()
@@ -107,16 +107,16 @@ private struct WatchReader {
         } catch { throw Problem(reading: error) }
     }
 
-    private mutating func watches() throws -> [WatchPart] {
-        var parts: [WatchPart]?
+    private mutating func watches() throws -> [WatchRange] {
+        var parts: [WatchRange]?
         try reader.beginObject()
         while let name = try reader.nextName() {
             guard name == "watches" else { throw Problem.unknownMember(name, among: ["watches"]) }
-            var list: [WatchPart] = []
+            var list: [WatchRange] = []
             try reader.beginArray()
             while try reader.nextElement() {
-                guard list.count < Self.count else {
-                    throw Problem.invalid("watches", "may have at most \(Self.count) ranges")
+                guard list.count < Self.maxRanges else {
+                    throw Problem.invalid("watches", "may have at most \(Self.maxRanges) ranges")
                 }
                 let part = try part(list.count)
                 guard !list.contains(where: { $0.id == part.id }) else {
@@ -131,18 +131,18 @@ private struct WatchReader {
         return parts
     }
 
-    private mutating func part(_ place: Int) throws -> WatchPart {
-        let path = "watches[\(place)]"
+    private mutating func part(_ index: Int) throws -> WatchRange {
+        let path = "watches[\(index)]"
         var part = defaults
-        part.id = "\(place)"
+        part.id = "\(index)"
         var (key, prefix, start, end): ([UInt8]?, [UInt8]?, [UInt8]?, [UInt8]?)
         try reader.beginObject()
         while let name = try reader.nextName() {
             switch name {
             case "id":
                 let id = try reader.string()
-                guard id.utf8.count <= Self.idBytes else {
-                    throw Problem.invalid(path + ".id", "must be at most \(Self.idBytes) bytes")
+                guard id.utf8.count <= Self.maxIDBytes else {
+                    throw Problem.invalid(path + ".id", "must be at most \(Self.maxIDBytes) bytes")
                 }
                 part.id = id
             case "key" where key == nil: key = try reader.bytes()
@@ -154,7 +154,7 @@ private struct WatchReader {
             case "keys": part.isKeysOnly = try reader.bool()
             case "prev": part.withPrevious = try reader.bool()
             case "only":
-                guard let only = WatchPart.Kind(rawValue: try reader.string()) else {
+                guard let only = WatchRange.Kind(rawValue: try reader.string()) else {
                     throw Problem.invalid(path + ".only", "must be put or delete")
                 }
                 part.only = only

@@ -4,10 +4,10 @@ import HTTP
 import Primitives
 import Store
 
-extension NativeAPI {
-    func planPut(_ asked: Asked) throws(Problem) -> Plan {
-        let key = try checked(key: asked.capture)
-        let request = asked.request
+extension HTTPAPI {
+    func planPut(_ requestContext: RequestContext) throws(Problem) -> Plan {
+        let key = try checked(key: requestContext.capture)
+        let request = requestContext.http
         if request.body.isEmpty, request.field("content-length") == nil,
             request.field("transfer-encoding") == nil
         {
@@ -22,10 +22,10 @@ extension NativeAPI {
                 """
             )
         }
-        let (condition, source) = try condition(asked)
-        let returnPrevious = try asked.parameters.flag(.prev)
+        let (condition, source) = try condition(requestContext)
+        let returnPrevious = try requestContext.parameters.flag(.prev)
         var operation: Store.Operation
-        if let lease = try leaseChoice(asked.parameters) {
+        if let lease = try leaseChoice(requestContext.parameters) {
             try Self.check(leased: key)
             operation = .leasedPut(
                 key: key, value: request.body, guard: condition, returnPrevious: returnPrevious, lease: lease)
@@ -34,7 +34,7 @@ extension NativeAPI {
                 key: key, value: request.body, guard: condition, returnPrevious: returnPrevious)
         }
         if let type = try contentType(request) { operation = .typed(type, operation) }
-        return .write(try write(.operation(operation), .put(key: key), asked, condition: source))
+        return .write(try write(.operation(operation), .put(key: key), requestContext, condition: source))
     }
 
     /// Returns the content type to store with a value. The form type that curl sends by default is ignored.
@@ -42,44 +42,44 @@ extension NativeAPI {
         guard let field = request.field("content-type"), !field.isEmpty else { return nil }
         let type = String(decoding: field, as: UTF8.self)
         guard type.lowercased() != "application/x-www-form-urlencoded" else { return nil }
-        guard field.count <= Store.Limits.typeBytes, field.allSatisfy({ 32...126 ~= $0 }) else {
+        guard field.count <= Store.Limits.contentTypeBytes, field.allSatisfy({ 32...126 ~= $0 }) else {
             throw Problem(
-                .badRequest, "Content-Type must be at most \(Store.Limits.typeBytes) bytes of ASCII")
+                .badRequest, "Content-Type must be at most \(Store.Limits.contentTypeBytes) bytes of ASCII")
         }
         return type
     }
 
-    func planDelete(_ asked: Asked) throws(Problem) -> Plan {
-        let key = try checked(key: asked.capture)
-        let (condition, source) = try condition(asked)
+    func planDelete(_ request: RequestContext) throws(Problem) -> Plan {
+        let key = try checked(key: request.capture)
+        let (condition, source) = try condition(request)
         if condition == .absent { throw Problem(.badRequest, "DELETE does not support If-None-Match") }
         let operation = Operation.delete(
-            key: key, guard: condition, returnPrevious: try asked.parameters.flag(.prev),
-            mustExist: try asked.parameters.flag(.mustExist))
-        return .write(try write(.operation(operation), .delete(key: key), asked, condition: source))
+            key: key, guard: condition, returnPrevious: try request.parameters.flag(.prev),
+            mustExist: try request.parameters.flag(.mustExist))
+        return .write(try write(.operation(operation), .delete(key: key), request, condition: source))
     }
 
-    func planIncrement(_ asked: Asked) throws(Problem) -> Plan {
-        let key = try checked(key: asked.capture)
-        guard let op = asked.parameters[.op] else {
+    func planIncrement(_ request: RequestContext) throws(Problem) -> Plan {
+        let key = try checked(key: request.capture)
+        guard let op = request.parameters[.op] else {
             throw Problem(.badRequest, "POST on a key needs op=incr; to store a value use PUT")
         }
         guard op.elementsEqual("incr".utf8) else {
-            throw asked.parameters.bad(.op, op, "must be incr")
+            throw request.parameters.invalid(.op, op, "must be incr")
         }
         var amount: Int64 = 1
-        if let by = asked.parameters[.by] {
+        if let by = request.parameters[.by] {
             guard let number = signedDecimal(by) else {
-                throw asked.parameters.bad(.by, by, "must be a 64-bit integer such as 1 or -1")
+                throw request.parameters.invalid(.by, by, "must be a 64-bit integer such as 1 or -1")
             }
             amount = number
         }
-        return .write(try write(.operation(.increment(key: key, by: amount)), .increment, asked))
+        return .write(try write(.operation(.increment(key: key, by: amount)), .increment, request))
     }
 
-    func planDeleteRange(_ asked: Asked) throws(Problem) -> Plan {
-        let all = try asked.parameters.flag(.all)
-        let range = try range(asked.parameters).range
+    func planDeleteRange(_ request: RequestContext) throws(Problem) -> Plan {
+        let all = try request.parameters.flag(.all)
+        let range = try range(request.parameters).range
         if range == .all && !all {
             throw Problem(
                 .badRequest, "deleting every key needs all=true; otherwise give prefix, or start and end")
@@ -88,15 +88,15 @@ extension NativeAPI {
             throw Problem(
                 .badRequest, "all=true deletes every key and cannot be combined with prefix, start or end")
         }
-        return .write(try write(.operation(.deleteRange(range)), .deleteRange, asked))
+        return .write(try write(.operation(.deleteRange(range)), .deleteRange, request))
     }
 
-    func planCompact(_ asked: Asked) throws(Problem) -> Plan {
-        try asked.parameters.refuse(.keep, with: .revision)
-        if let revision = try asked.parameters.revision(.revision) {
-            return .write(try write(.operation(.compact(revision)), .compact, asked))
+    func planCompact(_ request: RequestContext) throws(Problem) -> Plan {
+        try request.parameters.reject(.keep, with: .revision)
+        if let revision = try request.parameters.revision(.revision) {
+            return .write(try write(.operation(.compact(revision)), .compact, request))
         }
-        guard let keep = try asked.parameters.number(.keep, in: 0...(.max)) else {
+        guard let keep = try request.parameters.number(.keep, in: 0...(.max)) else {
             throw Problem(
                 .badRequest,
                 """
@@ -105,27 +105,29 @@ extension NativeAPI {
                 """
             )
         }
-        return .write(try write(.compactKeeping(keep), .compact, asked))
+        return .write(try write(.compactKeeping(keep), .compact, request))
     }
 
     func write(
-        _ change: WritePlan.Change, _ form: WritePlan.Form, _ asked: Asked,
-        condition: WritePlan.Condition? = nil, once: OnceKey? = nil
+        _ change: WritePlan.Change, _ form: WritePlan.ResponseKind, _ request: RequestContext,
+        condition: WritePlan.Condition? = nil, idempotencyKey: IdempotencyKey? = nil
     ) throws(Problem) -> WritePlan {
-        let key = try onceKey(asked)
+        let key = try fingerprintedIdempotencyKey(request)
         return WritePlan(
-            change: change, timeout: try timeout(asked.parameters), routing: try routing(asked.parameters),
-            traits: asked.traits, target: asked.target, form: form, condition: condition, hold: nil,
-            once: once ?? key, fences: try fences(asked))
+            change: change, timeout: try timeout(request.parameters),
+            routing: try routing(request.parameters),
+            traits: request.traits, target: request.target, responseKind: form, condition: condition,
+            hold: nil,
+            idempotencyKey: idempotencyKey ?? key, fences: try fences(request))
     }
 
     /// Returns the write's guard and the header or parameter that set it. Two conditions are rejected,
     /// because ignoring one would weaken the check that the client intended.
-    private func condition(_ asked: Asked) throws(Problem) -> (
-        condition: Guard?, source: WritePlan.Condition?
+    private func condition(_ requestContext: RequestContext) throws(Problem) -> (
+        condition: Precondition?, source: WritePlan.Condition?
     ) {
-        let request = asked.request
-        let parameters = asked.parameters
+        let request = requestContext.http
+        let parameters = requestContext.parameters
         let match = try EntityTags.read("if-match", of: request)
         let noneMatch = try EntityTags.read("if-none-match", of: request)
         let revision = try parameters.revision(.ifRevision)
@@ -158,7 +160,7 @@ extension NativeAPI {
 
     /// Returns the range that `prefix`, or `start` and `end`, specify; all keys if none is set.
     func range(_ parameters: Parameters) throws(Problem) -> (range: KeyRange, prefixCount: Int) {
-        try parameters.refuse(.start, .end, with: .prefix)
+        try parameters.reject(.start, .end, with: .prefix)
         for name in [Parameter.prefix, .start, .end] {
             guard let value = parameters[name], value.count > settings.limits.keyBytes else { continue }
             throw Problem(.badKey, "\(name.rawValue) must be at most \(settings.limits.keyBytes) bytes")

@@ -5,15 +5,15 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders a finished import.
     ///
     /// If the first command did not reach the store or was rejected there, the response is that command's
     /// error. Otherwise the status is 200 and each line has its own revision or error.
-    public func render(import plan: ImportPlan, context: AnswerContext) -> HTTP.Response {
+    public func render(import plan: ImportPlan, context: ResponseContext) -> HTTP.Response {
         if let code = plan.failure { return problem(code, traits: plan.traits, context: context) }
-        if case .outcome(.refused(let refusal)) = plan.rejection {
-            return problem(Self.importProblem(refusal), traits: plan.traits, context: context)
+        if case .outcome(.rejected(let rejection)) = plan.rejection {
+            return problem(Self.importProblem(rejection), traits: plan.traits, context: context)
         }
         guard plan.committed > 0 else {
             return problem(plan.reader.nothingToImport, traits: plan.traits, context: context)
@@ -21,7 +21,7 @@ extension NativeAPI {
         let report = plan.report
         var response = HTTP.Response(status: 200, contentType: "application/x-ndjson", body: report.body)
         response.addField("Cache-Control", "no-store" as StaticString)
-        addContext(
+        addStandardHeaders(
             to: &response, revision: max(report.revision, context.revision), traits: plan.traits,
             context: context)
         if let requestID = context.requestID { response.setField("Parley-Request-Id", requestID.description) }
@@ -30,12 +30,12 @@ extension NativeAPI {
 
     /// Converts a rejected import command to a problem. A stale fencing token never becomes valid again, so
     /// later commands fail the same way.
-    fileprivate static func importProblem(_ refusal: Refusal) -> Problem {
-        switch refusal {
+    fileprivate static func importProblem(_ rejection: Rejection) -> Problem {
+        switch rejection {
         case .keyReused: keyReused
         case .cancelled: cancelled
         case .fenceStale(let fence, let current): problem(fence, current: current)
-        case .coordination(let refusal): problem(refusal)
+        case .coordination(let rejection): problem(rejection)
         case .preconditionFailed: Problem(.alreadyExists, "the key exists")
         default: Problem(.internal, "the store rejected the command; nothing was changed")
         }
@@ -62,8 +62,8 @@ struct ImportReport: Sendable {
     }
 
     /// Adds the result of the put at `index` in a command.
-    mutating func add(line: Int, place: Int, of outcome: BatchOutcome) {
-        write(line, result(place, of: outcome))
+    mutating func add(line: Int, index: Int, of outcome: BatchOutcome) {
+        write(line, result(index, of: outcome))
     }
 
     /// Adds the last line. `unlisted` counts failed lines that were never added.
@@ -116,8 +116,8 @@ struct ImportReport: Sendable {
             applied += 1
             return .applied(outcome.revision)
         case .outcome(.replayed(let first, _)): return result(put, of: .outcome(first))
-        case .outcome(.refused(let refusal)):
-            let problem = NativeAPI.importProblem(refusal)
+        case .outcome(.rejected(let rejection)):
+            let problem = HTTPAPI.importProblem(rejection)
             return .failed(problem.code, problem.detail)
         case .outcome: return .failed(.internal, "the store returned an unexpected result for an import")
         case .failed(let code): return .failed(code, code.entry.cause)

@@ -5,26 +5,26 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        _ query: RangeQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext,
-        mayWait: Bool
-    ) -> ReadAnswer {
-        if let after = query.after, !isNews(query.range, after: after, keyspace: keyspace) {
-            if mayWait { return .wait }
+        _ query: RangeQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        canWait: Bool
+    ) -> ReadResult {
+        if let after = query.after, !hasChanged(query.range, after: after, keyspace: keyspace) {
+            if canWait { return .wait }
             var response = HTTP.Response(status: 304)
-            addContext(to: &response, revision: keyspace.revision, traits: traits, context: context)
-            return .answer(response)
+            addStandardHeaders(to: &response, revision: keyspace.revision, traits: traits, context: context)
+            return .response(response)
         }
         let isPlain = query.sort == .key && !query.descending && query.delimiter == nil
         let isStream = traits.flags.contains(.lines) && query.limit == nil && isPlain
-        if !isStream, takesLong(toSearch: query, keyspace, context) { return .long }
+        if !isStream, shouldOffload(scan: query, keyspace, context) { return .offload }
         let revision = query.revision ?? keyspace.revision
         if query.content == .count {
             switch keyspace.countKeys(in: query.range, at: query.revision) {
-            case .failure(let error): return .answer(render(error, traits: traits, context: context))
+            case .failure(let error): return .response(render(error, traits: traits, context: context))
             case .success(let count):
-                return .answer(
+                return .response(
                     json(revision: revision, traits: traits, context: context) { json in
                         json.beginObject()
                         json.field("revision", revision.rawValue)
@@ -38,20 +38,20 @@ extension NativeAPI {
         }
         do throws(Problem) {
             let listing = try Listing(query, keyspace: keyspace, limits: settings.limits)
-            if takesLong(listing.rows, withValues: query.content == .items, context) { return .long }
+            if shouldOffload(listing.rows, withValues: query.content == .items, context) { return .offload }
             let times = LeaseTimes(keyspace, context)
-            return .answer(
+            return .response(
                 render(listing, times, query, revision: revision, traits: traits, context: context))
         } catch {
-            return .answer(problem(error, traits: traits, context: context))
+            return .response(problem(error, traits: traits, context: context))
         }
     }
 
     /// Whether any key of the range was written or deleted after the revision.
-    private func isNews(_ range: KeyRange, after: Revision, keyspace: borrowing Keyspace) -> Bool {
+    private func hasChanged(_ range: KeyRange, after: Revision, keyspace: borrowing Keyspace) -> Bool {
         var found = false
         let result = keyspace.changes(since: after) { change in
-            found = change.row.withKeyIn(range)
+            found = change.row.hasKeyIn(range)
             return !found
         }
         // If the history was compacted, assume a change rather than risk missing one.
@@ -61,10 +61,10 @@ extension NativeAPI {
 
     private func render(
         _ listing: Listing, _ times: LeaseTimes, _ query: RangeQuery, revision: Revision,
-        traits: RequestTraits, context: AnswerContext
+        traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let next = listing.next.map {
-            CursorPosition(revision: revision, place: $0).token(for: query.fingerprint)
+            CursorPosition(revision: revision, anchor: $0).token(for: query.fingerprint)
         }
         var response: HTTP.Response
         if traits.flags.contains(.lines) {
@@ -112,24 +112,24 @@ extension NativeAPI {
     }
 
     private func lineHead(
-        revision: Revision, traits: RequestTraits, context: AnswerContext
+        revision: Revision, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         var response = HTTP.Response(status: 200, contentType: "application/x-ndjson", body: [])
         response.addField("X-Content-Type-Options", "nosniff" as StaticString)
         response.addField("Cache-Control", "no-store" as StaticString)
-        addContext(to: &response, revision: revision, traits: traits, context: context)
+        addStandardHeaders(to: &response, revision: revision, traits: traits, context: context)
         return response
     }
 
     private func stream(
         _ query: RangeQuery, revision: Revision, keyspace: borrowing Keyspace, traits: RequestTraits,
-        context: AnswerContext
-    ) -> ReadAnswer {
-        if let wanted = query.revision, case .failure(let error) = keyspace.row([0], at: wanted) {
-            return .answer(render(error, traits: traits, context: context))
+        context: ResponseContext
+    ) -> ReadResult {
+        if let requested = query.revision, case .failure(let error) = keyspace.row([0], at: requested) {
+            return .response(render(error, traits: traits, context: context))
         }
         var after: [UInt8]?
-        if case .key(let key)? = query.position?.place { after = key }
+        if case .key(let key)? = query.position?.anchor { after = key }
         let head = lineHead(revision: revision, traits: traits, context: context)
         let lines = RangeLines(
             api: self, keyspace: copy keyspace, times: LeaseTimes(keyspace, context), range: query.range,
@@ -140,7 +140,7 @@ extension NativeAPI {
 
 extension Row {
     /// Whether the key is in `range`. Does not copy the key.
-    func withKeyIn(_ range: KeyRange) -> Bool {
+    func hasKeyIn(_ range: KeyRange) -> Bool {
         unsafe withKey { key in unsafe range.contains(key) }
     }
 }
@@ -158,7 +158,7 @@ extension JSONWriter {
 
 /// Produces a long NDJSON listing in chunks, all from one snapshot of the store.
 public struct RangeLines: Sendable {
-    private let api: NativeAPI
+    private let api: HTTPAPI
     private let keyspace: Keyspace
     private let times: LeaseTimes
     private let range: KeyRange
@@ -169,7 +169,7 @@ public struct RangeLines: Sendable {
     private var isDone = false
 
     init(
-        api: NativeAPI, keyspace: Keyspace, times: LeaseTimes, range: KeyRange, revision: Revision?,
+        api: HTTPAPI, keyspace: Keyspace, times: LeaseTimes, range: KeyRange, revision: Revision?,
         after: [UInt8]?, since: Revision?, withValues: Bool
     ) {
         self.times = times
@@ -188,39 +188,39 @@ public struct RangeLines: Sendable {
         if isDone { return nil }
         var json = JSONWriter(capacity: bytes + 1024)
         var last: Row?
-        var isCut = false
-        var looks = 0
+        var isChunkFull = false
+        var scanned = 0
         let result = keyspace.forEach(in: range, at: revision, after: after, withValues: withValues) {
             row in
             last = row
-            looks += 1
-            isCut = looks == Self.looks
-            if let since, row.modRevision <= since { return !isCut }
+            scanned += 1
+            isChunkFull = scanned == Self.maxKeysPerChunk
+            if let since, row.modRevision <= since { return !isChunkFull }
             api.write(row, withValue: withValues, times, to: &json)
             json.lineEnd()
-            isCut = isCut || json.bytes.count >= bytes
-            return !isCut
+            isChunkFull = isChunkFull || json.bytes.count >= bytes
+            return !isChunkFull
         }
         if case .failure(let error) = result {
             isDone = true
             return line(error)
         }
         after = last?.key ?? after
-        isDone = !isCut
+        isDone = !isChunkFull
         let lines = json.take()
         return lines.isEmpty && isDone ? nil : lines
     }
 
     /// The maximum number of keys scanned per chunk.
-    private static var looks: Int { 10_000 }
+    private static var maxKeysPerChunk: Int { 10_000 }
 
     /// Renders a mid-stream error as the last line. The snapshot is immutable, so only a revision outside its
     /// bounds can cause one.
     private func line(_ error: ReadError) -> [UInt8] {
         let problem =
             switch error {
-            case .compacted(let compact, let current): NativeAPI.compacted(compact, current)
-            case .future(let current): NativeAPI.future(current)
+            case .compacted(let compact, let current): HTTPAPI.compacted(compact, current)
+            case .future(let current): HTTPAPI.future(current)
             }
         var json = JSONWriter()
         json.beginObject()

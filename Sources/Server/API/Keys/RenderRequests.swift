@@ -5,11 +5,11 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the response to a request lookup.
     func render(
-        _ request: RequestName, shown: [UInt8], keyspace: borrowing Keyspace, traits: RequestTraits,
-        context: AnswerContext
+        _ request: RequestReference, displayID: [UInt8], keyspace: borrowing Keyspace, traits: RequestTraits,
+        context: ResponseContext
     ) -> HTTP.Response {
         if let denial = keyspace.readerDenial(ofRequest: request) {
             return problem(Self.problem(denial), traits: traits, context: context)
@@ -22,26 +22,26 @@ extension NativeAPI {
         }
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
-            write(state, shown: shown, to: &json)
+            write(state, displayID: displayID, to: &json)
             json.endObject()
         }
     }
 
     /// Renders the response to a cancellation.
     func render(
-        _ state: RequestState, shown: [UInt8], plan: WritePlan, context: AnswerContext
+        _ state: RequestState, displayID: [UInt8], plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        answer(plan, revision: context.revision, context: context) { json in
-            write(state, shown: shown, to: &json)
+        writeResponse(plan, revision: context.revision, context: context) { json in
+            write(state, displayID: displayID, to: &json)
         }
     }
 
-    private func write(_ state: RequestState, shown: [UInt8], to json: inout JSONWriter) {
-        json.field("id", String(decoding: shown, as: UTF8.self))
+    private func write(_ state: RequestState, displayID: [UInt8], to json: inout JSONWriter) {
+        json.field("id", String(decoding: displayID, as: UTF8.self))
         switch state {
         case .known(let record):
-            json.field("outcome", record.verdict.isApplied ? "applied" : "rejected")
-            if let status = record.verdict.status { json.field("status", status) }
+            json.field("outcome", record.status.isApplied ? "applied" : "rejected")
+            if let status = record.status.status { json.field("status", status) }
             json.field("request_id", record.id.description)
             json.field("revision", record.revision.rawValue)
             json.field("index", record.index.rawValue)
@@ -59,7 +59,7 @@ extension NativeAPI {
     }
 }
 
-extension Verdict {
+extension OutcomeStatus {
     fileprivate var isApplied: Bool {
         switch self {
         case .applied, .created, .waiting: true

@@ -5,7 +5,7 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Writes `succeeded`, `revision` and `results`.
     func write(
         _ outcome: TransactionOutcome, of transaction: Transaction, revision: Revision?,
@@ -123,11 +123,11 @@ extension NativeAPI {
             if let lease = found.lease { return json.field("actual_lease", lease) }
             json.name("actual_lease")
             json.null()
-        case .leaseExists(let id, let isWanted):
+        case .leaseExists(let id, let expected):
             json.field("lease", id)
-            json.field("actual_exists", !isWanted)
+            json.field("actual_exists", !expected)
         case .held(let fence, _):
-            json.field("\(fence.seat.kind)", fence.seat.name)
+            json.field("\(fence.lock.kind)", fence.lock.name)
             json.field("token", fence.token)
             if let token = found.found { return json.field("actual_token", token) }
             json.name("actual_token")
@@ -137,45 +137,45 @@ extension NativeAPI {
     }
 
     /// Converts a rejected transaction to a problem.
-    static func problem(_ refusal: TransactionRefusal, of transaction: Transaction) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: TransactionRejection, of transaction: Transaction) -> Problem {
+        switch rejection {
         case .conditionsFailed(let failed):
             var json = JSONWriter()
             write(failed, of: transaction, to: &json)
-            let places = failed.map { "\($0.index)" }.joined(separator: ", ")
-            let guards = failed.count == 1 ? "guard \(places) does" : "guards \(places) do"
+            let indexes = failed.map { "\($0.index)" }.joined(separator: ", ")
+            let guards = failed.count == 1 ? "guard \(indexes) does" : "guards \(indexes) do"
             return Problem(.txnFailed, "\(guards) not hold, and there is no else")
                 .with("failed_guards", .json(json.take()))
         case .overlap(let key):
             return Problem(.invalid, "two operations write '\(readable(key))'").with("key", .bytes(key))
-        case .step(let place, let reason):
-            let field = Self.field(place, of: transaction)
-            let words: String
+        case .step(let indexPath, let reason):
+            let field = Self.field(indexPath, of: transaction)
+            let description: String
             switch reason {
-            case .notAnInteger: words = "the value is not a decimal 64-bit integer"
-            case .overflow: words = "the value would overflow a 64-bit integer"
-            case .queue(let refusal): return Self.problem(refusal).with("field", .text(field))
-            case .full: return Self.problem(CoordinationRefusal.full).with("field", .text(field))
+            case .notAnInteger: description = "the value is not a decimal 64-bit integer"
+            case .overflow: description = "the value would overflow a 64-bit integer"
+            case .queue(let rejection): return Self.problem(rejection).with("field", .text(field))
+            case .full: return Self.problem(CoordinationRejection.full).with("field", .text(field))
             case .leaseNotFound(let id):
-                return Self.problem(CoordinationRefusal.leaseNotFound(id)).with("field", .text(field))
+                return Self.problem(CoordinationRejection.leaseNotFound(id)).with("field", .text(field))
             }
-            return Problem(.invalid, "\(field) failed: \(words); nothing was changed")
-                .with("errors", .errors([.init(field: field, message: words)]))
-        case .tooMuchRead:
+            return Problem(.invalid, "\(field) failed: \(description); nothing was changed")
+                .with("errors", .errors([.init(field: field, message: description)]))
+        case .readLimitExceeded:
             return Problem(
                 .invalid,
-                "the operations read more than \(Transaction.readBytes >> 20) MiB; nothing was changed")
+                "the operations read more than \(Transaction.maxReadBytes >> 20) MiB; nothing was changed")
         }
     }
 
     /// Returns a step's JSON path, such as `then[1].txn.then[0]`. The rejection does not record which branch
     /// ran, so `ops` is used where it could be either.
-    private static func field(_ place: [Int], of transaction: Transaction) -> String {
-        var words: [String] = []
+    private static func field(_ indexPath: [Int], of transaction: Transaction) -> String {
+        var components: [String] = []
         var current: Transaction? = transaction
-        for (depth, index) in place.enumerated() {
+        for (depth, index) in indexPath.enumerated() {
             let branch = current?.otherwise == nil ? "then" : "ops"
-            words.append("\(branch)[\(index)]" + (depth + 1 < place.count ? ".txn" : ""))
+            components.append("\(branch)[\(index)]" + (depth + 1 < indexPath.count ? ".txn" : ""))
             let nested = [current?.then, current?.otherwise].compactMap { steps -> Transaction? in
                 guard let steps, index < steps.count, case .transaction(let nested) = steps[index] else {
                     return nil
@@ -184,13 +184,13 @@ extension NativeAPI {
             }
             current = nested.count == 1 ? nested[0] : nil
         }
-        return words.joined(separator: ".")
+        return components.joined(separator: ".")
     }
 
     /// Renders a transaction that is evaluated but not committed.
     func render(
         _ transaction: Transaction, keyspace: borrowing Keyspace, traits: RequestTraits,
-        context: AnswerContext
+        context: ResponseContext
     ) -> HTTP.Response {
         switch keyspace.evaluate(transaction) {
         case .transaction(let outcome, let revision):
@@ -199,10 +199,10 @@ extension NativeAPI {
                 write(outcome, of: transaction, revision: revision, to: &json)
                 json.endObject()
             }
-        case .refused(.transaction(let refusal)):
-            return problem(Self.problem(refusal, of: transaction), traits: traits, context: context)
-        case .refused(.coordination(let refusal)):
-            return problem(Self.problem(refusal), traits: traits, context: context)
+        case .rejected(.transaction(let rejection)):
+            return problem(Self.problem(rejection, of: transaction), traits: traits, context: context)
+        case .rejected(.coordination(let rejection)):
+            return problem(Self.problem(rejection), traits: traits, context: context)
         default:
             return problem(.internal, traits: traits, context: context)
         }

@@ -6,16 +6,16 @@ public import Primitives
 import Store
 public import WatchProtocol
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        _ query: WatchQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
-    ) -> ReadAnswer {
+        _ query: WatchQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
+    ) -> ReadResult {
         var request = query.request
         var head = streamHead(
             request.filter.format, revision: keyspace.revision, traits: traits, context: context)
-        if let problem = gap(in: query, keyspace, context) {
+        if let problem = startProblem(in: query, keyspace, context) {
             guard traits.flags.contains(.events) else {
-                return .answer(self.problem(problem, traits: traits, context: context))
+                return .response(self.problem(problem, traits: traits, context: context))
             }
             // A browser would retry the same request forever, so send the error as an event and continue from
             // the current revision.
@@ -32,28 +32,28 @@ extension NativeAPI {
                 json.field("current_revision", keyspace.revision)
             }
         }
-        return traits.flags.contains(.isHead) ? .answer(head) : .watch(head, request)
+        return traits.flags.contains(.isHead) ? .response(head) : .watch(head, request)
     }
 
     /// Returns the error for a start revision that is compacted or belongs to a different history.
-    private func gap(
-        in query: WatchQuery, _ keyspace: borrowing Keyspace, _ context: AnswerContext
+    private func startProblem(
+        in query: WatchQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext
     ) -> Problem? {
         if case .from(let revision) = query.request.start, revision <= keyspace.compactRevision {
             return Self.compactedWatch(keyspace.compactRevision, keyspace.revision)
         }
-        return query.seen.flatMap { Self.otherHistory(than: $0, keyspace.revision, context) }
+        return query.lastSeenRevision.flatMap { Self.otherHistory(than: $0, keyspace.revision, context) }
     }
 
     /// Renders the last item of a stream whose next changes were compacted.
     public func compactedLine(
-        _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: AnswerContext
+        _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: ResponseContext
     ) -> [UInt8] {
         line(Self.compactedWatch(compact, current), format, context: context)
     }
 
     /// Renders the last item of a stream whose client reads too slowly.
-    public func slowConsumerLine(_ format: WatchFormat, context: AnswerContext) -> [UInt8] {
+    public func slowConsumerLine(_ format: WatchFormat, context: ResponseContext) -> [UInt8] {
         line(Problem(.slowConsumer), format, context: context)
     }
 

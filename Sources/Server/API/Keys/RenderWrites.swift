@@ -6,24 +6,24 @@ import JSON
 import Primitives
 public import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders a write whose outcome is known.
     public func render(
-        write plan: WritePlan, outcome: Store.Outcome, context: AnswerContext
+        write plan: WritePlan, outcome: Store.Outcome, context: ResponseContext
     ) -> HTTP.Response {
-        if let answer = render(sent: outcome, plan: plan, context: context) { return answer }
+        if let rendered = render(sent: outcome, plan: plan, context: context) { return rendered }
         switch outcome {
         case .put(let put):
-            guard case .put(let key) = plan.form else { break }
+            guard case .put(let key) = plan.responseKind else { break }
             return render(put, key: key, plan: plan, context: context)
         case .deleted(let count, let revision, let previous):
-            return answer(plan, revision: revision, context: context) { json in
+            return writeResponse(plan, revision: revision, context: context) { json in
                 json.field("deleted", count)
                 json.field("revision", revision.rawValue)
                 if let previous { write(previous, named: "prev", to: &json) }
             }
         case .incremented(let value, let revision, let version):
-            var response = answer(plan, revision: revision, context: context) { json in
+            var response = writeResponse(plan, revision: revision, context: context) { json in
                 json.field("value", String(value))
                 json.field("revision", revision.rawValue)
                 json.field("version", version)
@@ -32,24 +32,24 @@ extension NativeAPI {
             return response
         case .compacted(let revision): return render(compactedTo: revision, plan: plan, context: context)
         case .transaction(let outcome, let revision):
-            guard case .transaction(let transaction) = plan.form else { break }
-            return answer(plan, revision: revision, context: context) { json in
+            guard case .transaction(let transaction) = plan.responseKind else { break }
+            return writeResponse(plan, revision: revision, context: context) { json in
                 write(outcome, of: transaction, revision: revision, to: &json)
             }
         case .replayed(let original, let request):
             return render(replayed: original, of: request, plan: plan, context: context)
         case .coordinated(let outcome):
-            guard let answer = render(coordinated: outcome, plan: plan, context: context) else { break }
-            return answer
-        case .refused(.compacted(let compact, _)):
+            guard let rendered = render(coordinated: outcome, plan: plan, context: context) else { break }
+            return rendered
+        case .rejected(.compacted(let compact, _)):
             // The history is already no longer than the client asked to keep.
-            if case .compactKeeping = plan.change, case .compact = plan.form {
+            if case .compactKeeping = plan.change, case .compact = plan.responseKind {
                 return render(compactedTo: compact, plan: plan, context: context)
             }
-            return render(refused: outcome, plan: plan, context: context)
-        case .refused(.coordination(.seat(let refusal))):
-            return problem(seatProblem(refusal, context), traits: plan.traits, context: context)
-        case .refused: return render(refused: outcome, plan: plan, context: context)
+            return render(rejected: outcome, plan: plan, context: context)
+        case .rejected(.coordination(.lock(let rejection))):
+            return problem(lockProblem(rejection, context), traits: plan.traits, context: context)
+        case .rejected: return render(rejected: outcome, plan: plan, context: context)
         case .batch: break
         }
         return problem(
@@ -58,20 +58,20 @@ extension NativeAPI {
     }
 
     private func render(
-        compactedTo revision: Revision, plan: WritePlan, context: AnswerContext
+        compactedTo revision: Revision, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        answer(plan, revision: context.revision, context: context) { json in
+        writeResponse(plan, revision: context.revision, context: context) { json in
             json.field("compact_revision", revision.rawValue)
         }
     }
 
     private func render(
-        replayed original: Store.Outcome, of request: RequestID, plan: WritePlan, context: AnswerContext
+        replayed original: Store.Outcome, of request: RequestID, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
         var (plan, context) = (plan, context)
         context.requestID = request
         // The original request's timestamps are not known here.
-        plan.note(Stamp(), context: [])
+        plan.setSendContext(Stamp(), context: [])
         var response = render(write: plan, outcome: original, context: context)
         response.addField("Idempotent-Replayed", "true" as StaticString)
         return response
@@ -79,32 +79,32 @@ extension NativeAPI {
 
     /// Renders the outcome of a coordination command; nil if it does not match the plan.
     private func render(
-        coordinated outcome: CoordinationOutcome, plan: WritePlan, context: AnswerContext
+        coordinated outcome: CoordinationOutcome, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response? {
         switch outcome {
         case .request(let state):
-            guard case .request(let shown) = plan.form else { return nil }
-            return render(state, shown: shown, plan: plan, context: context)
+            guard case .request(let shown) = plan.responseKind else { return nil }
+            return render(state, displayID: shown, plan: plan, context: context)
         case .done(let result):
-            guard case .act(let form) = plan.form else { return nil }
-            return form.answer(self, result.value, plan, context)
+            guard case .act(let form) = plan.responseKind else { return nil }
+            return form.render(self, result.value, plan, context)
         case .lease(let outcome):
-            guard case .lease = plan.form else { return nil }
+            guard case .lease = plan.responseKind else { return nil }
             return render(outcome, plan: plan, context: context)
         case .historyBounds(let bounds):
-            guard case .compaction = plan.form else { return nil }
+            guard case .compaction = plan.responseKind else { return nil }
             return render(bounds, plan: plan, context: context)
-        case .seat(let outcome):
-            guard case .seat(let seat) = plan.form else { return nil }
-            return render(outcome, of: seat, plan: plan, context: context)
+        case .lock(let outcome):
+            guard case .lock(let lock) = plan.responseKind else { return nil }
+            return render(outcome, of: lock, plan: plan, context: context)
         case .task(let outcome):
-            guard case .task(let form) = plan.form else { return nil }
+            guard case .task(let form) = plan.responseKind else { return nil }
             return render(outcome, of: form, plan: plan, context: context)
         case .job(let outcome): return render(outcome, plan: plan, context: context)
         case .participant(let outcome): return render(outcome, plan: plan, context: context)
         case .announced(let index):
-            guard case .announcement = plan.form else { return nil }
-            return answer(plan, revision: context.revision, context: context) { json in
+            guard case .announcement = plan.responseKind else { return nil }
+            return writeResponse(plan, revision: context.revision, context: context) { json in
                 json.field("id", context.requestID?.description)
                 json.field("abstraction", "atomic")
                 json.field("index", index.rawValue)
@@ -114,19 +114,19 @@ extension NativeAPI {
     }
 
     private func render(
-        _ put: PutOutcome, key: [UInt8], plan: WritePlan, context: AnswerContext
+        _ put: PutOutcome, key: [UInt8], plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
         let status = put.created ? 201 : 200
         var response: HTTP.Response
         if plan.traits.flags.isEmpty, let body = Self.plainBody(put, key: key) {
             response = HTTP.Response(status: status, contentType: "application/json", body: body)
             response.addField("Cache-Control", "no-store" as StaticString)
-            addContext(to: &response, revision: put.revision, traits: plan.traits, context: context)
+            addStandardHeaders(to: &response, revision: put.revision, traits: plan.traits, context: context)
             if let requestID = context.requestID {
                 response.addField("Parley-Request-Id", requestID.description)
             }
         } else {
-            response = answer(plan, status: status, revision: put.revision, context: context) { json in
+            response = writeResponse(plan, status: status, revision: put.revision, context: context) { json in
                 json.bytesField("key", key)
                 json.field("revision", put.revision.rawValue)
                 json.field("create_revision", put.createRevision.rawValue)
@@ -135,10 +135,10 @@ extension NativeAPI {
                 if let previous = put.previous { write(previous, named: "prev", to: &json) }
             }
         }
-        addTag(put.revision, to: &response)
+        addETag(put.revision, to: &response)
         if put.created {
             var location: [UInt8] = Array("/kv/".utf8)
-            Percent.encode(key, keepingSlashes: true, into: &location)
+            PercentEncoding.encode(key, keepingSlashes: true, into: &location)
             response.addField("Location", location)
         }
         return response
@@ -162,15 +162,18 @@ extension NativeAPI {
         return body
     }
 
-    private func render(refused outcome: Outcome, plan: WritePlan, context: AnswerContext) -> HTTP.Response {
-        guard case .refused(let refusal) = outcome else { preconditionFailure("not a rejection: \(outcome)") }
-        return problem(self.problem(refusal, plan: plan), traits: plan.traits, context: context)
+    private func render(rejected outcome: Outcome, plan: WritePlan, context: ResponseContext) -> HTTP.Response
+    {
+        guard case .rejected(let rejection) = outcome else {
+            preconditionFailure("not a rejection: \(outcome)")
+        }
+        return problem(self.problem(rejection, plan: plan), traits: plan.traits, context: context)
     }
 
-    private func problem(_ refusal: Refusal, plan: WritePlan) -> Problem {
+    private func problem(_ rejection: Rejection, plan: WritePlan) -> Problem {
         let key = plan.key
         let shown = readable(key ?? [])
-        switch refusal {
+        switch rejection {
         case .preconditionFailed(let current):
             let state = current.map { "is at revision \($0)" } ?? "does not exist"
             var problem = Problem(.preconditionFailed, "key '\(shown)' \(state)\(plan.conditionText)")
@@ -185,11 +188,11 @@ extension NativeAPI {
         case .compacted(let compact, let current): return Self.compacted(compact, current)
         case .futureRevision(let current): return Self.future(current)
         case .transaction(let reason):
-            guard case .transaction(let transaction) = plan.form else {
+            guard case .transaction(let transaction) = plan.responseKind else {
                 return Problem(.internal, "the outcome does not belong to the request")
             }
             return Self.problem(reason, of: transaction)
-        case .coordination(let refusal): return Self.problem(refusal)
+        case .coordination(let rejection): return Self.problem(rejection)
         case .fenceStale(let fence, let current): return Self.problem(fence, current: current)
         case .cancelled: return Self.cancelled
         case .keyReused: return Self.keyReused
@@ -211,7 +214,7 @@ extension NativeAPI {
     /// Returns a 307 redirect to the same target on the leader, or 503 `no_leader`. A follower sends this to
     /// clients that prefer redirects to forwarding.
     public func redirect(
-        target: [UInt8], traits: RequestTraits, context: AnswerContext
+        target: [UInt8], traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let leader = context.leader else {
             return problem(.noLeader, traits: traits, context: context)
@@ -227,7 +230,7 @@ extension NativeAPI {
         return response
     }
 
-    func explain(_ context: AnswerContext, to json: inout JSONWriter) {
+    func explain(_ context: ResponseContext, to json: inout JSONWriter) {
         json.name("explain")
         json.beginObject()
         if let leader = context.leader { json.field("leader", leader.name) }
@@ -247,14 +250,14 @@ extension WritePlan {
     /// A clause that describes the failed condition, to append to the key's actual state.
     var conditionText: String {
         guard let condition, case .operation(let operation) = change else { return "" }
-        let wanted: Guard?
-        switch operation.withoutTypes {
+        let expected: Precondition?
+        switch operation.withoutContentTypes {
         case .put(_, _, let guarded, _), .delete(_, let guarded, _, _), .leasedPut(_, _, let guarded, _, _):
-            wanted = guarded
+            expected = guarded
         case .deleteRange, .increment, .batch, .compact, .transaction, .coordinate, .fenced, .typed:
-            wanted = nil
+            expected = nil
         }
-        switch wanted {
+        switch expected {
         case .revision(Self.noRevision): return ", \(condition.rawValue) named no revision"
         case .revision(let revision): return ", \(condition.rawValue) expected \(revision)"
         case .exists: return ", \(condition.rawValue) expected it to exist"
@@ -266,7 +269,7 @@ extension WritePlan {
     /// The key of a single-key write.
     var key: [UInt8]? {
         guard case .operation(let operation) = change else { return nil }
-        switch operation.withoutTypes {
+        switch operation.withoutContentTypes {
         case .put(let key, _, _, _), .delete(let key, _, _, _), .increment(let key, _),
             .leasedPut(let key, _, _, _, _):
             return key

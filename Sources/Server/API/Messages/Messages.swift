@@ -120,7 +120,7 @@ public struct MessageRecord: Sendable, Equatable {
     /// The logical timestamps of the send event.
     public var stamp = Stamp()
     /// The idempotency key, if any.
-    public var once: OnceKey?
+    public var idempotencyKey: IdempotencyKey?
     /// The user that sent it; nil without authentication.
     public var user: String?
     /// The status for each recipient.
@@ -167,17 +167,17 @@ public struct MessagePlan: Sendable, Equatable {
     /// The ordering guarantee.
     public let ordering: MessageOrdering
     /// How long delivery is attempted.
-    public let ttl: Instant.Span
+    public let ttl: Instant.TimeAmount
     /// The idempotency key, if any.
-    public let once: OnceKey?
+    public let idempotencyKey: IdempotencyKey?
     /// How long the client waits for the delivery result; nil if it does not wait.
-    public let wait: Instant.Span?
+    public let wait: Instant.TimeAmount?
     /// The client's response preferences.
     public let traits: RequestTraits
     /// The logical timestamps of the send event, set when the message is sent.
     public internal(set) var stamp = Stamp()
     /// Whether this is a retry of a message with the same idempotency key, so that nothing was sent.
-    public var isRepeat = false
+    public var isReplay = false
 
     /// The explicitly named recipients.
     public var names: [String] {
@@ -189,19 +189,19 @@ public struct MessagePlan: Sendable, Equatable {
 extension WritePlan {
     /// The logged message that this write sends, if any.
     public var message: MessagePlan? {
-        guard case .message(let message, _) = form else { return nil }
+        guard case .message(let message, _) = responseKind else { return nil }
         return message
     }
 
     /// Sets a logged message's send timestamps, and the context that this node passes to the recipients' home
     /// nodes.
-    public mutating func note(_ stamp: Stamp, context: [UInt8]) {
-        guard case .message(var message, let names) = form,
+    public mutating func setSendContext(_ stamp: Stamp, context: [UInt8]) {
+        guard case .message(var message, let names) = responseKind,
             case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage
         else { return }
         message.stamp = stamp
-        send.letter.context = context
-        form = .message(message, names)
+        send.message.context = context
+        responseKind = .message(message, names)
         change = .operation(.act(send))
     }
 }

@@ -38,9 +38,9 @@ public struct BroadcastPlan: Sendable {
 /// The result of starting a broadcast.
 public struct BroadcastOutcome: Sendable {
     /// The reasons why a broadcast is not sent.
-    public enum Refusal: Sendable, Equatable {
+    public enum Rejection: Sendable, Equatable {
         /// The message exceeds this size in bytes, including its header, sender and channel.
-        case tooLong(most: Int)
+        case tooLong(maximum: Int)
         /// Too many earlier broadcasts are not yet known to have reached all nodes.
         case full
     }
@@ -50,7 +50,7 @@ public struct BroadcastOutcome: Sendable {
     /// The sending node's logical timestamps.
     public var stamp: Stamp
     /// The reason why the message was not sent, if it was not.
-    public var refusal: Refusal?
+    public var rejection: Rejection?
 
     /// Creates the outcome of a message that was sent.
     public init(id: RequestID, stamp: Stamp) {
@@ -59,15 +59,15 @@ public struct BroadcastOutcome: Sendable {
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the response to a non-atomic broadcast.
     public func render(
-        broadcast plan: BroadcastPlan, outcome: BroadcastOutcome, context: AnswerContext
+        broadcast plan: BroadcastPlan, outcome: BroadcastOutcome, context: ResponseContext
     ) -> HTTP.Response {
-        switch outcome.refusal {
-        case .tooLong(let most):
+        switch outcome.rejection {
+        case .tooLong(let maximum):
             let detail =
-                "a non-atomic broadcast must be at most \(most) bytes including its header, from and "
+                "a non-atomic broadcast must be at most \(maximum) bytes including its header, from and "
                 + "channel; abstraction=atomic allows \(settings.limits.messageBytes)"
             return problem(.contentTooLarge, detail: detail, traits: plan.traits, context: context)
         case .full:
@@ -90,27 +90,27 @@ extension NativeAPI {
     }
 
     /// `POST /broadcast`.
-    func planBroadcast(_ asked: Asked) throws(Problem) -> Plan {
+    func planBroadcast(_ request: RequestContext) throws(Problem) -> Plan {
         let names = BroadcastAbstraction.allCases.map(\.rawValue).joined(separator: ", ")
-        let abstraction = try asked.parameters.choice(
-            .abstraction, of: BroadcastAbstraction.self, words: names)
+        let abstraction = try request.parameters.choice(
+            .abstraction, of: BroadcastAbstraction.self, expected: names)
         guard let abstraction else {
             throw Problem(.badRequest, "broadcast needs abstraction=, one of \(names)")
                 .with("parameter", .text(Parameter.abstraction.rawValue))
         }
-        let channel = try channel(asked.parameters) ?? "broadcast"
-        let sender = try asked.parameters.text(.from) ?? settings.nodeName
-        let body = asked.request.body
+        let channel = try channel(request.parameters) ?? "broadcast"
+        let sender = try request.parameters.text(.from) ?? settings.nodeName
+        let body = request.http.body
         try check(body, channel: channel, from: sender)
         guard abstraction == .atomic else {
             // Routing parameters only apply to requests that go through the log.
-            try refuseRouting(asked, unless: "abstraction=atomic")
+            try rejectRoutingParameters(request, unless: "abstraction=atomic")
             return .broadcast(
                 BroadcastPlan(
                     abstraction: abstraction, sender: sender, channel: channel, body: body,
-                    traits: asked.traits))
+                    traits: request.traits))
         }
         let announcement = Announcement(sender: sender, channel: channel, body: body)
-        return .write(try write(.operation(.coordinate(.announce(announcement))), .announcement, asked))
+        return .write(try write(.operation(.coordinate(.announce(announcement))), .announcement, request))
     }
 }

@@ -10,19 +10,19 @@ public import WatchProtocol
 /// An event request.
 public struct EventPlan: Sendable {
     /// The operations on events.
-    public enum Question: Sendable {
+    public enum Action: Sendable {
         /// Publish an event.
-        case publish(topic: String, body: [UInt8], ttl: Instant.Span)
+        case publish(topic: String, body: [UInt8], ttl: Instant.TimeAmount)
         /// List the events that this node retains, up to `limit`.
         case list(EventQuery, limit: Int)
         /// Stream the retained events, and then new ones.
-        case follow(EventQuery, WatchFormat, most: Int?, wait: Instant.Span?)
+        case follow(EventQuery, WatchFormat, maximum: Int?, wait: Instant.TimeAmount?)
         /// Report which nodes have received this event.
         case show(EventID)
     }
 
     /// The requested operation.
-    public let question: Question
+    public let action: Action
     /// The client's response preferences.
     public let traits: RequestTraits
 }
@@ -46,7 +46,7 @@ public enum EventOutcome: Sendable {
     /// The event was published with this ID and these timestamps.
     case published(EventID, Stamp)
     /// The event was rejected.
-    case refused(EventRefusal)
+    case rejected(EventRejection)
 }
 
 /// An event, prepared for rendering.
@@ -66,51 +66,55 @@ public struct EventView: Sendable {
     }
 }
 
-extension NativeAPI {
-    func planEvents(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
-        let question: EventPlan.Question
+extension HTTPAPI {
+    func planEvents(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
+        let action: EventPlan.Action
         switch route {
         case .publishEvent:
-            let topic = try asked.name("topic")
-            guard topic.utf8.count <= EventOptions.longestTopic else {
-                throw Problem(.badRequest, "a topic must be at most \(EventOptions.longestTopic) bytes")
+            let topic = try request.name("topic")
+            guard topic.utf8.count <= EventOptions.maxTopicBytes else {
+                throw Problem(.badRequest, "a topic must be at most \(EventOptions.maxTopicBytes) bytes")
             }
             if let scope = try parameters.text(.scope), scope != "all" {
                 throw Problem(.notImplemented, "only scope=all is supported")
                     .with("parameter", .text(Parameter.scope.rawValue))
             }
-            let body = asked.request.body
-            guard body.count <= EventOptions.longestNews else {
+            let body = request.http.body
+            guard body.count <= EventOptions.maxPayloadBytes else {
                 throw Problem(
                     .contentTooLarge,
-                    "an event must be at most \(EventOptions.longestNews) bytes; this one has \(body.count)")
+                    """
+                    an event must be at most \(EventOptions.maxPayloadBytes) bytes; this one has \
+                    \(body.count)
+                    """
+                )
             }
-            let ttl = try parameters.span(.ttl, most: .seconds(1 << 32)) ?? .seconds(3_600)
-            guard ttl.milliseconds > 0, ttl <= EventOptions.longestTTL else {
+            let ttl = try parameters.duration(.ttl, maximum: .seconds(1 << 32)) ?? .seconds(3_600)
+            guard ttl.milliseconds > 0, ttl <= EventOptions.maxTTL else {
                 throw Problem(.badDuration, "an event's ttl must be from 1ms to 24h")
                     .with("parameter", .text(Parameter.ttl.rawValue))
             }
-            question = .publish(topic: topic, body: body, ttl: ttl)
+            action = .publish(topic: topic, body: body, ttl: ttl)
         case .listEvents:
             var query = EventQuery(topic: try parameters.text(.topic), after: nil)
             query.after = try eventID(parameters.text(.after), "after")
-            let last = asked.request.fieldText("last-event-id")
+            let last = request.http.fieldText("last-event-id")
             if query.after == nil { query.after = try eventID(last, "Last-Event-ID") }
             let end = try streamEnd(parameters)
-            if wantsEvents(asked.request) {
-                question = .follow(query, .events, most: end.most, wait: end.wait)
-            } else if end.wait != nil || asked.traits.flags.contains(.lines) {
-                question = .follow(query, .lines, most: end.most, wait: end.wait)
+            if prefersEventStream(request.http) {
+                action = .follow(query, .events, maximum: end.most, wait: end.wait)
+            } else if end.wait != nil || request.traits.flags.contains(.lines) {
+                action = .follow(query, .lines, maximum: end.most, wait: end.wait)
             } else {
-                question = .list(query, limit: min(end.most ?? 1_000, 1_000))
+                action = .list(query, limit: min(end.most ?? 1_000, 1_000))
             }
         default:
-            let text = try asked.name("event id")
-            guard let id = EventID(text) else { throw Self.noEvent(text) }
-            question = .show(id)
+            let text = try request.name("event id")
+            guard let id = EventID(text) else { throw Self.eventNotFound(text) }
+            action = .show(id)
         }
-        return .events(EventPlan(question: question, traits: asked.traits))
+        return .events(EventPlan(action: action, traits: request.traits))
     }
 
     private func eventID(_ text: String?, _ name: String) throws(Problem) -> EventID? {
@@ -122,7 +126,7 @@ extension NativeAPI {
         return id
     }
 
-    private static func noEvent(_ text: String) -> Problem {
+    private static func eventNotFound(_ text: String) -> Problem {
         Problem(
             .eventNotFound,
             """
@@ -136,7 +140,7 @@ extension NativeAPI {
 
     /// Renders the result of publishing an event.
     public func render(
-        event plan: EventPlan, outcome: EventOutcome, context: AnswerContext
+        event plan: EventPlan, outcome: EventOutcome, context: ResponseContext
     ) -> HTTP.Response {
         switch outcome {
         case .published(let id, let stamp):
@@ -152,19 +156,19 @@ extension NativeAPI {
             }
             response.addField("Location", "/events/\(id)")
             return response
-        case .refused(.tooMany):
+        case .rejected(.tooMany):
             return problem(
                 .queueFull,
                 detail: "this node has reached its limit of published events; wait until some expire",
                 traits: plan.traits, context: context)
-        case .refused(let refusal):
-            return problem(.badRequest, detail: "\(refusal)", traits: plan.traits, context: context)
+        case .rejected(let rejection):
+            return problem(.badRequest, detail: "\(rejection)", traits: plan.traits, context: context)
         }
     }
 
     /// Renders the events that this node retains.
     public func render(
-        events: [EventView], of plan: EventPlan, isWhole: Bool, context: AnswerContext
+        events: [EventView], of plan: EventPlan, isComplete: Bool, context: ResponseContext
     ) -> HTTP.Response {
         json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
@@ -177,7 +181,7 @@ extension NativeAPI {
                 json.endObject()
             }
             json.endArray()
-            if !isWhole { json.field("missed", true) }
+            if !isComplete { json.field("missed", true) }
             json.endObject()
         }
     }
@@ -185,10 +189,10 @@ extension NativeAPI {
     /// Renders an event and the nodes that are known to have received it.
     public func render(
         event id: EventID, _ view: EventView?, coverage: EventCoverage?, of plan: EventPlan,
-        names: (NodeID) -> String, isOrigin: Bool, context: AnswerContext
+        names: (NodeID) -> String, isOrigin: Bool, context: ResponseContext
     ) -> HTTP.Response {
         guard let view, let coverage else {
-            return problem(Self.noEvent(id.description), traits: plan.traits, context: context)
+            return problem(Self.eventNotFound(id.description), traits: plan.traits, context: context)
         }
         return json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
@@ -227,7 +231,7 @@ extension NativeAPI {
     // MARK: Streams
 
     /// Returns the response head of an event stream.
-    public func eventStream(_ format: WatchFormat, of plan: EventPlan, context: AnswerContext)
+    public func eventStream(_ format: WatchFormat, of plan: EventPlan, context: ResponseContext)
         -> HTTP.Response
     {
         streamHead(format, revision: context.revision, traits: plan.traits, context: context)
@@ -244,19 +248,19 @@ extension NativeAPI {
 
     /// Renders the stream item that warns of missed items: some were dropped before they were sent, or the
     /// resume position is unknown here.
-    public func missed(_ format: WatchFormat) -> [UInt8] {
+    public func missedLine(_ format: WatchFormat) -> [UInt8] {
         watchLine("missed", format) { $0.field("missed", true) }
     }
 
     /// Renders a stream heartbeat.
-    public func signOfLife(_ format: WatchFormat) -> [UInt8] {
+    public func heartbeatLine(_ format: WatchFormat) -> [UInt8] {
         format == .events ? Array(": hb\n\n".utf8) : watchLine("hb", format) { $0.field("hb", true) }
     }
 }
 
 extension EventOptions {
     /// The maximum size of a user's payload in bytes. The rest of the event body holds the timestamps.
-    public static let longestNews = longestBody - EventStamp.byteCount
+    public static let maxPayloadBytes = maxBodyBytes - EventStamp.byteCount
 }
 
 /// Encodes the timestamps that precede the user's payload in an event body.
@@ -265,17 +269,17 @@ public enum EventStamp {
     public static let byteCount = 18
 
     /// Returns the timestamps followed by the payload.
-    public static func seal(_ stamp: Stamp, before news: [UInt8]) -> [UInt8] {
-        var writer = ByteWriter(capacity: news.count + byteCount)
+    public static func encode(_ stamp: Stamp, before payload: [UInt8]) -> [UInt8] {
+        var writer = ByteWriter(capacity: payload.count + byteCount)
         writer.fixed(stamp.lamport ?? 0)
         (stamp.hybrid ?? HybridTime(WallTime(milliseconds: 0))).encode(into: &writer)
-        writer.raw(news)
+        writer.raw(payload)
         return writer.take()
     }
 
     /// Splits an event into payload and timestamps. Returns nil if the timestamps are missing or outside the
     /// years 1970 to 9999.
-    public static func open(_ event: Event) -> (event: Event, stamp: Stamp)? {
+    public static func decode(_ event: Event) -> (event: Event, stamp: Stamp)? {
         var reader = ByteReader(event.body)
         do throws(ByteReaderError) {
             let lamport = try reader.fixed(UInt64.self)

@@ -8,29 +8,29 @@ import Store
 /// The values of `wait` when sending a message.
 private enum MessageWait: String, CaseIterable { case ack }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// `POST /messages/{name}`.
-    func planMessageTo(_ asked: Asked) throws(Problem) -> Plan {
-        let name = try asked.name("recipient name")
+    func planMessageTo(_ request: RequestContext) throws(Problem) -> Plan {
+        let name = try request.name("recipient name")
         var fields = MessageFields()
         fields.to = name == "*" ? .all : .named([name])
-        fields.body = asked.request.body
-        return try plan(try message(fields, asked), asked)
+        fields.body = request.http.body
+        return try plan(try message(fields, request), request)
     }
 
     /// `POST /messages`.
-    func planMessage(_ asked: Asked) throws(Problem) -> Plan {
-        try expectJSON(asked.request)
-        if Self.isList(asked.request.body) { return try planMessages(asked) }
+    func planMessage(_ request: RequestContext) throws(Problem) -> Plan {
+        try expectJSON(request.http)
+        if Self.isList(request.http.body) { return try planMessages(request) }
         var fields = MessageFields()
-        try fields.read(asked.request.body)
-        return try plan(try message(fields, asked), asked)
+        try fields.read(request.http.body)
+        return try plan(try message(fields, request), request)
     }
 
     /// Plans a logged message as a write, and any other as a send over the peer links.
-    private func plan(_ message: MessagePlan, _ asked: Asked) throws(Problem) -> Plan {
+    private func plan(_ message: MessagePlan, _ request: RequestContext) throws(Problem) -> Plan {
         guard message.delivery == .logged else {
-            try refuseRouting(asked, unless: "delivery=logged", takesKey: true)
+            try rejectRoutingParameters(request, unless: "delivery=logged", allowsIdempotencyKey: true)
             return .message(message)
         }
         var names: [String]
@@ -41,54 +41,54 @@ extension NativeAPI {
         guard !names.isEmpty else { throw Problem(.badRequest, "there is no other node to send it to") }
         let recipients = try names.map { (name) throws(Problem) in
             let inbox = name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
-            guard Store.Limits.isName(inbox) else { throw Self.noParticipant(name) }
-            return LoggedLetter.Recipient(inbox: inbox, isNode: settings.memberNames.contains(inbox))
+            guard Store.Limits.isValidName(inbox) else { throw Self.participantNotFound(name) }
+            return OutgoingMessage.Recipient(inbox: inbox, isNode: settings.memberNames.contains(inbox))
         }
-        let letter = LoggedLetter(
+        let outgoing = OutgoingMessage(
             to: recipients, sender: message.from, channel: message.channel, body: message.body,
             timeToLive: Int64(message.ttl.milliseconds))
         return .write(
             try write(
-                .operation(.act(SendLoggedMessage(letter))), .message(message, names), asked,
-                once: message.once))
+                .operation(.act(SendLoggedMessage(outgoing))), .message(message, names), request,
+                idempotencyKey: message.idempotencyKey))
     }
 
     /// Rejects parameters and headers that only apply to requests that go through the log.
-    func refuseRouting(
-        _ asked: Asked, unless choice: String, takesKey: Bool = false
+    func rejectRoutingParameters(
+        _ request: RequestContext, unless choice: String, allowsIdempotencyKey: Bool = false
     ) throws(Problem) {
-        for parameter in [Parameter.redirect, .forward, .explain] where asked.parameters[parameter] != nil {
+        for parameter in [Parameter.redirect, .forward, .explain] where request.parameters[parameter] != nil {
             throw Problem(.badRequest, "\(parameter.rawValue) is only for \(choice)")
                 .with("parameter", .text(parameter.rawValue))
         }
-        guard takesKey || asked.request.field("idempotency-key") == nil else {
+        guard allowsIdempotencyKey || request.http.field("idempotency-key") == nil else {
             throw Problem(.badRequest, "only \(choice) supports Idempotency-Key")
                 .with("header", .text("Idempotency-Key"))
         }
     }
 
     /// Builds a message from its body fields, with the query parameters as defaults.
-    func message(_ said: MessageFields, _ asked: Asked) throws(Problem) -> MessagePlan {
-        var fields = said
+    func message(_ specified: MessageFields, _ request: RequestContext) throws(Problem) -> MessagePlan {
+        var fields = specified
         guard let to = fields.to else {
             throw Problem.invalid("to", "is missing: a name, a list of names, or \"*\"")
         }
         guard let body = fields.body else {
             throw Problem.invalid("body", "is missing: a string, or body_b64 with Base64")
         }
-        let parameters = asked.parameters
+        let parameters = request.parameters
         let timeout = try timeout(parameters)
         if fields.channel == nil { fields.channel = try channel(parameters) }
         if fields.from == nil { fields.from = try parameters.text(.from) }
         if fields.delivery == nil { fields.delivery = try Self.delivery(parameters.text(.delivery)) }
         if fields.ordering == nil { fields.ordering = try Self.ordering(parameters.text(.ordering)) }
-        if fields.ttl == nil { fields.ttl = try parameters.span(.ttl, most: .seconds(1 << 32)) }
+        if fields.ttl == nil { fields.ttl = try parameters.duration(.ttl, maximum: .seconds(1 << 32)) }
         if fields.key == nil { fields.key = try parameters.text(.key) }
         try check(body, channel: fields.channel, from: fields.from)
         let ordering = fields.ordering ?? .none
         // Only the log provides causal and total order, so they imply logged delivery.
-        let isOrderOfLog = ordering == .causal || ordering == .total
-        let delivery = fields.delivery ?? (isOrderOfLog ? .logged : .reliable)
+        let needsLogOrder = ordering == .causal || ordering == .total
+        let delivery = fields.delivery ?? (needsLogOrder ? .logged : .reliable)
         guard ordering == .none || delivery == .logged || (ordering, delivery) == (.fifo, .reliable) else {
             let needed = ordering == .fifo ? "reliable or logged" : "logged"
             throw Problem(
@@ -98,10 +98,10 @@ extension NativeAPI {
             .with("parameter", .text(Parameter.ordering.rawValue))
         }
         let ttl = fields.ttl ?? .seconds(delivery == .logged ? 86_400 : 3_600)
-        let most: Instant.Span =
+        let maximum: Instant.TimeAmount =
             delivery == .logged
             ? .milliseconds(Int(Store.Limits.messageMilliseconds)) : .seconds(86_400)
-        guard ttl.milliseconds > 0, ttl <= most else {
+        guard ttl.milliseconds > 0, ttl <= maximum else {
             throw Problem(
                 .badDuration,
                 delivery == .logged
@@ -110,12 +110,13 @@ extension NativeAPI {
             )
             .with("parameter", .text(Parameter.ttl.rawValue))
         }
-        let waits = try parameters.choice(.wait, of: MessageWait.self, words: "ack")
+        let waits = try parameters.choice(.wait, of: MessageWait.self, expected: "ack")
         return MessagePlan(
             to: to, channel: fields.channel ?? "default", body: body, from: fields.from ?? settings.nodeName,
             delivery: delivery, ordering: ordering, ttl: ttl,
-            once: try fields.once(header: try idempotencyKey(asked)), wait: waits.map { _ in timeout },
-            traits: asked.traits)
+            idempotencyKey: try fields.idempotencyKey(header: try idempotencyKeyHeader(request)),
+            wait: waits.map { _ in timeout },
+            traits: request.traits)
     }
 
     fileprivate static func delivery(_ text: String?) throws(Problem) -> MessageDelivery? {
@@ -138,13 +139,13 @@ extension NativeAPI {
     }
 
     /// `GET /messages/{name}`.
-    func messageName(_ asked: Asked) throws(Problem) -> RequestID {
-        let text = try asked.name("message id")
-        guard let id = RequestID(text) else { throw Self.noMessage(text) }
+    func messageID(_ request: RequestContext) throws(Problem) -> RequestID {
+        let text = try request.name("message id")
+        guard let id = RequestID(text) else { throw Self.messageNotFound(text) }
         return id
     }
 
-    static func noMessage(_ text: String) -> Problem {
+    static func messageNotFound(_ text: String) -> Problem {
         Problem(
             .messageNotFound,
             "this node has no record of message '\(readable(text.utf8))'; query the node that accepted "
@@ -180,7 +181,7 @@ struct MessageFields {
     var body: [UInt8]?
     var delivery: MessageDelivery?
     var ordering: MessageOrdering?
-    var ttl: Instant.Span?
+    var ttl: Instant.TimeAmount?
     var key: String?
 
     private static let names = [
@@ -189,19 +190,21 @@ struct MessageFields {
 
     /// Returns the idempotency key from the body or the header, with a fingerprint of the fields that the
     /// client specified. Defaults are left out, because the default sender differs from node to node.
-    func once(header: String?) throws(Problem) -> OnceKey? {
+    func idempotencyKey(header: String?) throws(Problem) -> IdempotencyKey? {
         guard let key = key ?? header else { return nil }
-        guard OnceKey.isValid(key.utf8) else {
-            throw Problem.invalid("key", "must be 1 to \(OnceKey.mostBytes) visible characters")
+        guard IdempotencyKey.isValid(key.utf8) else {
+            throw Problem.invalid("key", "must be 1 to \(IdempotencyKey.maxBytes) visible characters")
         }
         guard header == nil || header == key else {
             throw Problem.invalid("key", "differs from the request's Idempotency-Key")
         }
-        var said = [delivery?.rawValue, ordering?.rawValue, channel, from, ttl.map { "\($0.milliseconds)" }]
-        if case .named(let names) = to { said += names }
-        let parts = said.map { Array(($0 ?? "").utf8) }
-        return OnceKey(
-            key: key, fingerprint: NativeAPI.fingerprint(of: parts, after: fnv1a(body ?? [])))
+        var specified = [
+            delivery?.rawValue, ordering?.rawValue, channel, from, ttl.map { "\($0.milliseconds)" },
+        ]
+        if case .named(let names) = to { specified += names }
+        let parts = specified.map { Array(($0 ?? "").utf8) }
+        return IdempotencyKey(
+            key: key, fingerprint: HTTPAPI.fingerprint(of: parts, after: fnv1a(body ?? [])))
     }
 
     mutating func read(_ json: [UInt8]) throws(Problem) {
@@ -220,18 +223,18 @@ struct MessageFields {
             case "to": to = try Self.recipients(&reader)
             case "channel": channel = try reader.string()
             case "from": from = try reader.string()
-            case "delivery": delivery = try NativeAPI.delivery(reader.string())
-            case "ordering": ordering = try NativeAPI.ordering(reader.string())
+            case "delivery": delivery = try HTTPAPI.delivery(reader.string())
+            case "ordering": ordering = try HTTPAPI.ordering(reader.string())
             case "ttl_ms": ttl = .milliseconds(Int(clamping: try reader.uint64()))
-            case "body": try take(reader.bytes())
-            case "body_b64": try take(reader.base64())
+            case "body": try setBody(reader.bytes())
+            case "body_b64": try setBody(reader.base64())
             case "key": key = try reader.string()
             default: throw Problem.unknownMember(name, among: Self.names)
             }
         }
     }
 
-    private mutating func take(_ bytes: [UInt8]) throws(Problem) {
+    private mutating func setBody(_ bytes: [UInt8]) throws(Problem) {
         guard body == nil else { throw Problem(.badJSON, "body and body_b64 are mutually exclusive") }
         body = bytes
     }

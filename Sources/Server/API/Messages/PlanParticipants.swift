@@ -33,82 +33,82 @@ public struct ParticipantState: Sendable, Equatable {
 }
 
 /// The reasons why a participant's state at a given time is unavailable.
-public enum PastGap: Error, Sendable, Equatable {
+public enum PastStateError: Error, Sendable, Equatable {
     /// The time is too far in the future.
     case ahead(ClockError)
     /// This node only has the states published since this time.
-    case forgotten(since: HybridTime)
+    case evicted(since: HybridTime)
 }
 
 /// The node that hosts a participant's inbox and state.
-public enum Whereabouts: Sendable, Equatable {
+public enum ParticipantLocation: Sendable, Equatable {
     /// This node.
-    case here
+    case local
     /// The node with this name and URL.
-    case away(node: String, url: String)
+    case remote(node: String, url: String)
     /// No participant or node has this name.
     case unknown
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// The maximum size of a state, in bytes.
-    static let stateBytes = 64 << 10
+    static let maxStateBytes = 64 << 10
 
     /// Plans `PUT /participants/{participant}`. The receiving node becomes the home of a new or moving
     /// participant.
-    func planRegisterParticipant(_ asked: Asked) throws(Problem) -> Plan {
-        let name = try participantName(asked)
+    func planRegisterParticipant(_ request: RequestContext) throws(Problem) -> Plan {
+        let name = try participantName(request)
         guard !name.hasPrefix("node:"), name != "*", !settings.memberNames.contains(name) else {
             throw Problem(
                 .badRequest, "'\(readable(name.utf8))' is reserved for nodes; choose another participant name"
             )
         }
         let action = RegisterParticipant(
-            name: name, home: settings.nodeName, moves: try asked.parameters.flag(.move),
-            timeToLive: try timeToLive(asked.parameters) ?? 30_000)
-        return .write(try heldIfAsked(try participant(action, name, asked), asked))
+            name: name, home: settings.nodeName, moves: try request.parameters.flag(.move),
+            timeToLive: try timeToLive(request.parameters) ?? 30_000)
+        return .write(try applyingHoldParameter(try participant(action, name, request), request))
     }
 
     /// `DELETE /participants/{participant}`.
-    func planRemoveParticipant(_ asked: Asked) throws(Problem) -> Plan {
-        let name = try participantName(asked)
-        return .write(try participant(RemoveParticipant(name: name), name, asked))
+    func planRemoveParticipant(_ request: RequestContext) throws(Problem) -> Plan {
+        let name = try participantName(request)
+        return .write(try participant(RemoveParticipant(name: name), name, request))
     }
 
     /// `GET /participants` and `GET /participants/{participant}`.
-    func planParticipants(_ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planParticipants(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         let query = ParticipantQuery(
-            name: asked.capture.isEmpty ? nil : try participantName(asked),
+            name: request.capture.isEmpty ? nil : try participantName(request),
             limit: try limit(parameters) ?? settings.limits.pageCount,
-            after: try place(parameters, in: ParticipantQuery.fingerprint), link: PageLink(asked.request))
+            after: try cursorName(parameters, in: ParticipantQuery.fingerprint), link: PageLink(request.http))
         return .read(
             ReadPlan(
                 target: .participants(query), freshness: try freshness(parameters), wait: nil,
-                traits: asked.traits))
+                traits: request.traits))
     }
 
     /// `GET` and `PUT /participants/{participant}/state`.
-    func stateView(_ route: RouteID, _ asked: Asked) throws(Problem) -> LocalPlan.View {
-        let name = try participantName(asked)
+    func stateView(_ route: RouteID, _ request: RequestContext) throws(Problem) -> LocalPlan.View {
+        let name = try participantName(request)
         guard route == .writeParticipantState else {
-            return .participantState(name, at: try hybridTime(asked.parameters))
+            return .participantState(name, at: try hybridTime(request.parameters))
         }
-        try expectJSON(asked.request)
-        let body = asked.request.body
-        guard body.count <= Self.stateBytes else { throw Self.longState(body.count) }
+        try expectJSON(request.http)
+        let body = request.http.body
+        guard body.count <= Self.maxStateBytes else { throw Self.stateTooLarge(body.count) }
         do {
             var reader = try JSONReader(body)
             try reader.skip()
             try reader.finish()
         } catch { throw Problem(reading: error) }
-        return .showState(name, body)
+        return .publishState(name, body)
     }
 
     /// Parses `at` as a hybrid time. A plain timestamp means the last hybrid time in its millisecond.
     private func hybridTime(_ parameters: Parameters) throws(Problem) -> HybridTime? {
         guard let text = parameters[.at] else { return nil }
-        if let time = HybridTime(text) ?? parseInstant(text).map({ HybridTime($0, .max) }) { return time }
+        if let time = HybridTime(text) ?? parseTimestamp(text).map({ HybridTime($0, .max) }) { return time }
         throw Problem(
             .badRequest,
             "at must be a hybrid time such as 2026-11-22T10:52:33.120Z/0003, with or without the "
@@ -116,10 +116,10 @@ extension NativeAPI {
         ).with("parameter", .text(Parameter.at.rawValue))
     }
 
-    static func problem(_ gap: PastGap, of name: String) -> Problem {
-        switch gap {
-        case .ahead(let refusal): problem(refusal).with("parameter", .text(Parameter.at.rawValue))
-        case .forgotten(let since):
+    static func problem(_ error: PastStateError, of name: String) -> Problem {
+        switch error {
+        case .ahead(let rejection): problem(rejection).with("parameter", .text(Parameter.at.rawValue))
+        case .evicted(let since):
             Problem(
                 .stateForgotten,
                 "the home node of '\(readable(name.utf8))' has no states from before \(since.text)"
@@ -127,57 +127,57 @@ extension NativeAPI {
         }
     }
 
-    static func longState(_ count: Int) -> Problem {
-        Problem(.contentTooLarge, "a state must be at most \(stateBytes) bytes; this one has \(count)")
+    static func stateTooLarge(_ count: Int) -> Problem {
+        Problem(.contentTooLarge, "a state must be at most \(maxStateBytes) bytes; this one has \(count)")
     }
 
-    func participantName(_ asked: Asked) throws(Problem) -> String {
-        let name = try asked.name("participant name")
-        guard Store.Limits.isName(name) else {
+    func participantName(_ request: RequestContext) throws(Problem) -> String {
+        let name = try request.name("participant name")
+        guard Store.Limits.isValidName(name) else {
             throw Problem(.badRequest, "a participant name must be 1 to \(Store.Limits.nameBytes) bytes")
         }
         return name
     }
 
     private func participant(
-        _ action: any ParticipantAction, _ name: String, _ asked: Asked
+        _ action: any ParticipantAction, _ name: String, _ request: RequestContext
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.act(action)), .participant, asked)
+        try write(.operation(.act(action)), .participant, request)
     }
 
     // MARK: Responses
 
     /// Converts a rejected participant operation to a problem.
-    static func problem(_ refusal: ParticipantRefusal) -> Problem {
-        switch refusal {
-        case .notFound(let name): noParticipant(name)
+    static func problem(_ rejection: ParticipantRejection) -> Problem {
+        switch rejection {
+        case .notFound(let name): participantNotFound(name)
         case .tooMany(let count):
             Problem(.quotaExceeded, "the cluster has reached the limit of \(count) participants")
-        case .inboxFull(let name): fullInbox(name)
+        case .inboxFull(let name): inboxFull(name)
         }
     }
 
-    static func noParticipant(_ name: String) -> Problem {
+    static func participantNotFound(_ name: String) -> Problem {
         Problem(.participantNotFound, "there is no participant or node '\(readable(name.utf8))'")
             .with("participant", .text(readable(name.utf8)))
     }
 
-    func render(_ outcome: ParticipantOutcome, plan: WritePlan, context: AnswerContext) -> HTTP.Response {
+    func render(_ outcome: ParticipantOutcome, plan: WritePlan, context: ResponseContext) -> HTTP.Response {
         switch outcome {
         case .registered(let participant, let lease, let isNew):
-            var response = answer(
+            var response = writeResponse(
                 plan, status: isNew ? 201 : 200, revision: context.revision, context: context
             ) { json in
                 write(participant, to: &json)
-                json.field("ttl_ms", lease.terms.timeToLive)
+                json.field("ttl_ms", lease.settings.timeToLive)
             }
             if isNew { addLocation("/participants/", participant.name, to: &response) }
             return response
         case .removed(let name):
-            return answer(plan, revision: context.revision, context: context) { json in
+            return writeResponse(plan, revision: context.revision, context: context) { json in
                 json.field("participant", name)
             }
-        case .sent, .taken:
+        case .sent, .consumed:
             // Sent messages are rendered elsewhere, and consumed ones have no write plan.
             return problem(
                 .internal, detail: "the outcome does not belong to the request", traits: plan.traits,
@@ -186,7 +186,8 @@ extension NativeAPI {
     }
 
     func render(
-        _ query: ParticipantQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ query: ParticipantQuery, keyspace: borrowing Keyspace, traits: RequestTraits,
+        context: ResponseContext
     ) -> HTTP.Response {
         guard let name = query.name else {
             let found = keyspace.participants(after: query.after, limit: query.limit + 1)
@@ -202,7 +203,7 @@ extension NativeAPI {
             }
         }
         guard let participant = keyspace.participant(name) else {
-            return problem(Self.noParticipant(name), traits: traits, context: context)
+            return problem(Self.participantNotFound(name), traits: traits, context: context)
         }
         return json(revision: keyspace.revision, traits: traits, context: context) { json in
             json.beginObject()
@@ -221,13 +222,13 @@ extension NativeAPI {
     /// Returns a redirect if another node hosts the participant, an error if none does, and nil if this node
     /// does.
     func render(
-        whereabouts: Whereabouts, of plan: LocalPlan, context: AnswerContext
+        location: ParticipantLocation, of plan: LocalPlan, context: ResponseContext
     ) -> HTTP.Response? {
         guard let name = plan.view.participant else { return nil }
-        switch whereabouts {
-        case .here: return nil
-        case .unknown: return problem(Self.noParticipant(name), traits: plan.traits, context: context)
-        case .away(let node, let url):
+        switch location {
+        case .local: return nil
+        case .unknown: return problem(Self.participantNotFound(name), traits: plan.traits, context: context)
+        case .remote(let node, let url):
             var response = json(
                 status: 307, revision: context.revision, traits: plan.traits, context: context
             ) { json in
@@ -259,7 +260,7 @@ extension LocalPlan.View {
     public var participant: String? {
         switch self {
         case .inbox(let query): query.participant
-        case .acknowledge(let name, _, _), .participantState(let name, _), .showState(let name, _): name
+        case .acknowledge(let name, _, _), .participantState(let name, _), .publishState(let name, _): name
         case .step(let step): step.participant
         case .state(let node): node
         default: nil

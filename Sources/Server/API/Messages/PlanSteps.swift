@@ -11,7 +11,7 @@ public struct ParticipantStep: Sendable, Equatable {
     /// The participant that takes the step.
     public let participant: String
     /// The messages to remove from its inbox.
-    public let takes: [RequestID]
+    public let consumedIDs: [RequestID]
     /// Its new state, as JSON; nil keeps the current one.
     public let state: [UInt8]?
     /// The messages to send. Each is reliable and has one recipient.
@@ -23,7 +23,7 @@ public struct StepOutcome: Sendable, Equatable {
     /// The IDs of the sent messages, in order.
     public var sent: [RequestID] = []
     /// The number of consumed messages.
-    public var takenCount = 0
+    public var consumedCount = 0
     /// The step's logical timestamps, which its state and messages also carry.
     public var stamp = Stamp()
 
@@ -32,7 +32,7 @@ public struct StepOutcome: Sendable, Equatable {
 }
 
 /// The reasons why a step is rejected.
-public enum StepObstacle: Error, Sendable, Equatable {
+public enum StepError: Error, Sendable, Equatable {
     /// The message is not in the inbox.
     case noMessage(RequestID)
     /// The message is stored in the log, which cannot be changed atomically with in-memory state.
@@ -42,7 +42,7 @@ public enum StepObstacle: Error, Sendable, Equatable {
     /// The recipient's backlog is full.
     case full(String)
     /// This node has reached its memory limit for states and inboxes.
-    case noRoom
+    case memoryLimitReached
 }
 
 extension LocalPlan.View {
@@ -53,30 +53,30 @@ extension LocalPlan.View {
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// The maximum number of messages that a step sends, and their maximum total size.
-    private static let stepMessages = 64, stepMessageBytes = 512 << 10
+    private static let maxStepMessages = 64, maxStepMessageBytes = 512 << 10
 
     /// `POST /participants/{participant}/step`.
-    func stepView(_ asked: Asked) throws(Problem) -> LocalPlan.View {
-        let name = try participantName(asked)
-        try expectJSON(asked.request)
+    func stepView(_ request: RequestContext) throws(Problem) -> LocalPlan.View {
+        let name = try participantName(request)
+        try expectJSON(request.http)
         var fields = StepFields()
-        try fields.read(asked.request.body)
-        guard fields.messages.count <= Self.stepMessages else {
-            throw Problem.invalid("send", "may have at most \(Self.stepMessages) messages")
+        try fields.read(request.http.body)
+        guard fields.messages.count <= Self.maxStepMessages else {
+            throw Problem.invalid("send", "may have at most \(Self.maxStepMessages) messages")
         }
-        let messages = try fields.messages.map { (said) throws(Problem) in
-            guard said.from == nil else {
+        let messages = try fields.messages.map { (specified) throws(Problem) in
+            guard specified.from == nil else {
                 throw Problem.invalid(
                     "send.from", "cannot be set: the sender is the participant that takes the step")
             }
-            guard said.key == nil else {
+            guard specified.key == nil else {
                 throw Problem.invalid("send.key", "is for POST /messages, not for steps")
             }
-            var said = said
-            said.from = name
-            let message = try message(said, asked)
+            var specified = specified
+            specified.from = name
+            let message = try message(specified, request)
             guard message.delivery == .reliable else {
                 throw Problem.invalid("send.delivery", "must be reliable in a step")
             }
@@ -85,27 +85,29 @@ extension NativeAPI {
             }
             return message
         }
-        guard messages.reduce(0, { $0 + $1.body.count }) <= Self.stepMessageBytes else {
+        guard messages.reduce(0, { $0 + $1.body.count }) <= Self.maxStepMessageBytes else {
             throw Problem(
-                .contentTooLarge, "the messages of a step must total at most \(Self.stepMessageBytes) bytes")
+                .contentTooLarge,
+                "the messages of a step must total at most \(Self.maxStepMessageBytes) bytes")
         }
         return .step(
-            ParticipantStep(participant: name, takes: fields.takes, state: fields.state, messages: messages))
+            ParticipantStep(
+                participant: name, consumedIDs: fields.consumedIDs, state: fields.state, messages: messages))
     }
 
     func render(
-        _ step: ParticipantStep, _ result: Result<StepOutcome, StepObstacle>?, depth: Int,
-        traits: RequestTraits, context: AnswerContext
+        _ step: ParticipantStep, _ result: Result<StepOutcome, StepError>?, depth: Int,
+        traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         switch result {
-        case .failure(let refusal):
-            return problem(Self.problem(refusal, step), traits: traits, context: context)
+        case .failure(let rejection):
+            return problem(Self.problem(rejection, step), traits: traits, context: context)
         case .success(let outcome):
             return json(revision: context.revision, traits: traits, context: context) { json in
                 json.beginObject()
                 json.field("participant", step.participant)
                 json.field("home", settings.nodeName)
-                json.field("taken", outcome.takenCount)
+                json.field("taken", outcome.consumedCount)
                 json.field("depth", depth)
                 json.name("sent")
                 json.beginArray()
@@ -123,8 +125,8 @@ extension NativeAPI {
         }
     }
 
-    private static func problem(_ refusal: StepObstacle, _ step: ParticipantStep) -> Problem {
-        switch refusal {
+    private static func problem(_ rejection: StepError, _ step: ParticipantStep) -> Problem {
+        switch rejection {
         case .noMessage(let id):
             Problem(
                 .messageNotFound,
@@ -139,9 +141,9 @@ extension NativeAPI {
                 "message \(id) is logged, and a step only consumes in-memory messages; use POST "
                     + "/inbox/{participant}/ack"
             ).with("id", .text(id.description))
-        case .noRecipient(let name): noParticipant(name)
-        case .full(let name): fullInbox(name)
-        case .noRoom:
+        case .noRecipient(let name): participantNotFound(name)
+        case .full(let name): inboxFull(name)
+        case .memoryLimitReached:
             Problem(.quotaExceeded, "this node has reached its memory limit for states and messages")
         }
     }
@@ -160,7 +162,7 @@ extension NativeAPI {
 
 /// The JSON fields of a step.
 private struct StepFields {
-    var takes: [RequestID] = []
+    var consumedIDs: [RequestID] = []
     var state: [UInt8]?
     var messages: [MessageFields] = []
 
@@ -174,7 +176,7 @@ private struct StepFields {
                 switch name {
                 case "take":
                     try reader.beginArray()
-                    while try reader.nextElement() { try take(reader.string()) }
+                    while try reader.nextElement() { try addConsumedID(reader.string()) }
                 case "state": state = try Self.state(&reader)
                 case "send":
                     try reader.beginArray()
@@ -190,17 +192,19 @@ private struct StepFields {
         } catch { throw Problem(reading: error) }
     }
 
-    private mutating func take(_ text: String) throws(Problem) {
+    private mutating func addConsumedID(_ text: String) throws(Problem) {
         guard let id = RequestID(text) else {
             throw Problem.invalid("take", "must contain message ids, not '\(readable(text.utf8))'")
         }
-        guard takes.count < 1_000 else { throw Problem.invalid("take", "may have at most 1000 messages") }
-        takes.append(id)
+        guard consumedIDs.count < 1_000 else {
+            throw Problem.invalid("take", "may have at most 1000 messages")
+        }
+        consumedIDs.append(id)
     }
 
     private static func state(_ reader: inout JSONReader) throws -> [UInt8] {
         let state = try reader.raw()
-        guard state.count <= NativeAPI.stateBytes else { throw NativeAPI.longState(state.count) }
+        guard state.count <= HTTPAPI.maxStateBytes else { throw HTTPAPI.stateTooLarge(state.count) }
         return state
     }
 }

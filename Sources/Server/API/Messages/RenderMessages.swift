@@ -7,15 +7,16 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders the response to a send: 202 if any recipient can get the message, otherwise the first
     /// recipient's error.
     public func render(
-        message plan: MessagePlan, record: MessageRecord, context: AnswerContext
+        message plan: MessagePlan, record: MessageRecord, context: ResponseContext
     ) -> HTTP.Response {
-        let isOnItsWay = record.recipients.contains { $0.state != .refused && $0.state != .unknown }
-        if !isOnItsWay, let first = record.recipients.first {
-            let found = first.state == .unknown ? Self.noParticipant(first.name) : Self.fullInbox(first.name)
+        let isInFlight = record.recipients.contains { $0.state != .refused && $0.state != .unknown }
+        if !isInFlight, let first = record.recipients.first {
+            let found =
+                first.state == .unknown ? Self.participantNotFound(first.name) : Self.inboxFull(first.name)
             return problem(found, traits: plan.traits, context: context)
         }
         var response = json(status: 202, revision: context.revision, traits: plan.traits, context: context) {
@@ -28,7 +29,7 @@ extension NativeAPI {
         }
         response.addField("Location", "/messages/\(record.id)")
         response.setField("Parley-Request-Id", record.id.description)
-        if plan.isRepeat { response.addField("Idempotent-Replayed", "true" as StaticString) }
+        if plan.isReplay { response.addField("Idempotent-Replayed", "true" as StaticString) }
         return response
     }
 
@@ -37,7 +38,7 @@ extension NativeAPI {
         if let hybrid = record.stamp.hybrid { json.field("hlc", hybrid.text) }
     }
 
-    static func fullInbox(_ name: String) -> Problem {
+    static func inboxFull(_ name: String) -> Problem {
         Problem(.queueFull, "the inbox or send queue for '\(readable(name.utf8))' is full")
     }
 
@@ -45,7 +46,7 @@ extension NativeAPI {
     public func record(
         of plan: WritePlan, id: RequestID, outcome: Store.Outcome, at time: WallTime
     ) -> (record: MessageRecord, deliveries: [LoggedDelivery])? {
-        guard case .message(let message, let names) = plan.form,
+        guard case .message(let message, let names) = plan.responseKind,
             case .coordinated(.participant(.sent(let deliveries))) = outcome
         else { return nil }
         let until = WallTime(milliseconds: time.milliseconds + Int64(message.ttl.milliseconds))
@@ -53,13 +54,13 @@ extension NativeAPI {
             id: id, delivery: .logged, ordering: message.ordering, channel: message.channel,
             from: message.from, sent: time, until: until)
         record.stamp = message.stamp
-        record.once = message.once
+        record.idempotencyKey = message.idempotencyKey
         for (name, delivery) in zip(names, deliveries) {
             let state: MessageRecord.State =
                 switch delivery {
-                case .kept: .delivered
+                case .stored: .delivered
                 case .unknown: .unknown
-                case .refused: .refused
+                case .inboxFull: .refused
                 }
             var recipient = MessageRecord.Recipient(name: name, node: nil, state: state)
             recipient.step(to: state, at: time)
@@ -70,9 +71,9 @@ extension NativeAPI {
 
     /// Renders the response to sending a logged message.
     func render(
-        sent outcome: Store.Outcome, plan: WritePlan, context: AnswerContext
+        sent outcome: Store.Outcome, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response? {
-        guard case .message(let message, _) = plan.form, let id = context.requestID,
+        guard case .message(let message, _) = plan.responseKind, let id = context.requestID,
             let (record, _) = record(of: plan, id: id, outcome: outcome, at: WallTime(milliseconds: 0))
         else { return nil }
         return render(message: message, record: record, context: context)
@@ -81,21 +82,21 @@ extension NativeAPI {
     /// Renders the response to a send with `wait=ack`. The status is 202 if any recipient's result is still
     /// pending.
     public func render(
-        awaited plan: MessagePlan, record: MessageRecord?, of id: RequestID, context: AnswerContext
+        awaited plan: MessagePlan, record: MessageRecord?, of id: RequestID, context: ResponseContext
     ) -> HTTP.Response {
         var response = render(record: record, of: id, traits: plan.traits, context: context)
         if record?.isFinal == false { response.status = 202 }
-        if plan.isRepeat { response.addField("Idempotent-Replayed", "true" as StaticString) }
+        if plan.isReplay { response.addField("Idempotent-Replayed", "true" as StaticString) }
         response.addField("Location", "/messages/\(id)")
         return response
     }
 
     /// Renders a message's delivery status.
     public func render(
-        record: MessageRecord?, of id: RequestID, traits: RequestTraits, context: AnswerContext
+        record: MessageRecord?, of id: RequestID, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let record else {
-            return problem(Self.noMessage(id.description), traits: traits, context: context)
+            return problem(Self.messageNotFound(id.description), traits: traits, context: context)
         }
         return json(revision: context.revision, traits: traits, context: context) { json in
             json.beginObject()
@@ -107,7 +108,7 @@ extension NativeAPI {
             json.field("sent", record.sent.rfc3339)
             json.field("until", record.until.rfc3339)
             Self.write(clocksOf: record, to: &json)
-            if let key = record.once?.key { json.field("key", key) }
+            if let key = record.idempotencyKey?.key { json.field("key", key) }
             Self.write(record.recipients, to: &json)
             json.name("attempts")
             json.beginObject()
@@ -159,7 +160,7 @@ extension NativeAPI {
 
     /// Returns the response head of an inbox stream.
     public func inboxStream(
-        _ stream: InboxStream, traits: RequestTraits, context: AnswerContext
+        _ stream: InboxStream, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         streamHead(stream.format, revision: context.revision, traits: traits, context: context)
     }
@@ -171,18 +172,18 @@ extension NativeAPI {
     }
 
     /// Renders the last item of a stream whose participant was removed or moved to another node.
-    public func inboxGone(_ name: String, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
-        line(Self.noParticipant(name), format, context: context)
+    public func inboxGone(_ name: String, _ format: WatchFormat, context: ResponseContext) -> [UInt8] {
+        line(Self.participantNotFound(name), format, context: context)
     }
 
     /// Renders the error for a message that is too large for its delivery guarantee.
-    public func tooLong(_ plan: MessagePlan, most: Int, context: AnswerContext) -> HTTP.Response {
+    public func tooLong(_ plan: MessagePlan, maximum: Int, context: ResponseContext) -> HTTP.Response {
         problem(
             .contentTooLarge,
             detail:
                 """
                 with delivery=\(plan.delivery.rawValue) a message, including its names, must be at most \
-                \(most) bytes
+                \(maximum) bytes
                 """,
             traits: plan.traits, context: context)
     }

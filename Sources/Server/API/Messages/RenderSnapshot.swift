@@ -37,35 +37,35 @@ public struct GlobalSnapshot: Sendable {
     }
 
     /// A process that is missing from the snapshot.
-    public struct Gap: Sendable {
+    public struct MissingProcess: Sendable {
         /// The process's name, and the name of its home node.
         public var name, home: String
         /// The reason why it is missing.
-        public var reason: CutGap
+        public var reason: GlobalSnapshotGap
 
-        package init(name: String, home: String, reason: CutGap) {
+        package init(name: String, home: String, reason: GlobalSnapshotGap) {
             self.name = name
             self.home = home
             self.reason = reason
         }
     }
 
-    package var id: CutID
+    package var id: GlobalSnapshotID
     /// The included nodes and participants, and the messages between them.
     public var processes: [Process] = [], messages: [Message] = []
     /// The processes that are missing from the snapshot.
-    public var missing: [Gap] = []
+    public var missing: [MissingProcess] = []
     /// The channels between nodes whose recording did not finish, so that messages may be missing.
-    public var open: [(from: String, to: String)] = []
+    public var openChannels: [(from: String, to: String)] = []
 
     /// Creates an empty snapshot.
-    public init(id: CutID) { self.id = id }
+    public init(id: GlobalSnapshotID) { self.id = id }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     func write(_ snapshot: GlobalSnapshot, to json: inout JSONWriter) {
         json.field("id", snapshot.id.description)
-        json.field("complete", snapshot.missing.isEmpty && snapshot.open.isEmpty)
+        json.field("complete", snapshot.missing.isEmpty && snapshot.openChannels.isEmpty)
         json.name("states")
         json.beginObject()
         for process in snapshot.processes.sorted(by: { $0.name < $1.name }) {
@@ -99,13 +99,13 @@ extension NativeAPI {
             json.beginObject()
             json.field("name", gap.name)
             json.field("home", gap.home)
-            json.field("reason", gap.reason.word)
+            json.field("reason", gap.reason.wireName)
             json.endObject()
         }
         json.endArray()
         json.name("open")
         json.beginArray()
-        for way in snapshot.open { json.string("\(way.from)->\(way.to)") }
+        for channel in snapshot.openChannels { json.string("\(channel.from)->\(channel.to)") }
         json.endArray()
     }
 
@@ -123,9 +123,9 @@ extension NativeAPI {
     }
 }
 
-extension CutGap {
+extension GlobalSnapshotGap {
     /// The reason as responses show it.
-    fileprivate var word: String {
+    fileprivate var wireName: String {
         switch self {
         case .silent: "no_answer"
         case .busy: "too_many_snapshots"

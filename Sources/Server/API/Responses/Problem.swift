@@ -44,7 +44,7 @@ public struct Problem: Error, Sendable {
     /// The methods that the path supports, for `Allow`.
     public var allow: String?
     /// Whether the connection must be closed after the response.
-    public var closes = false
+    public var closesConnection = false
 
     /// Creates a problem. The detail defaults to the catalogue's cause.
     public init(_ code: ProblemCode, _ detail: String? = nil) {
@@ -77,7 +77,7 @@ public struct Problem: Error, Sendable {
             .unknownParameter,
             "unknown member \(shown); the valid members are \(names.joined(separator: ", "))"
         ).with("parameter", .text(shown))
-        guard let suggestion = nearest(to: name, among: names) else { return problem }
+        guard let suggestion = closestMatch(to: name, among: names) else { return problem }
         return problem.with("nearest", .text(suggestion))
     }
 
@@ -91,24 +91,24 @@ public struct Problem: Error, Sendable {
 extension HTTP.Response {
     /// The response's error code, if it is an error.
     public var problem: ProblemCode? {
-        get { mark == 0 ? nil : ProblemCode(rawValue: mark - 1) }
-        set { mark = newValue.map { $0.rawValue + 1 } ?? 0 }
+        get { tag == 0 ? nil : ProblemCode(rawValue: tag - 1) }
+        set { tag = newValue.map { $0.rawValue + 1 } ?? 0 }
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Renders a problem that has no extension members of its own. Adds `leader_url` to `not_leader` and
     /// `lag_ms` to `too_stale`.
     public func problem(
         _ code: ProblemCode, detail: String? = nil, traits: RequestTraits = RequestTraits(),
-        context: AnswerContext
+        context: ResponseContext
     ) -> HTTP.Response {
         problem(Problem(code, detail), traits: traits, context: context)
     }
 
     /// Renders a problem.
     public func problem(
-        _ problem: Problem, traits: RequestTraits = RequestTraits(), context: AnswerContext
+        _ problem: Problem, traits: RequestTraits = RequestTraits(), context: ResponseContext
     ) -> HTTP.Response {
         var problem = problem
         if problem.code == .notLeader, let url = context.leader?.url {
@@ -117,8 +117,8 @@ extension NativeAPI {
         if problem.code == .tooStale, let lag = context.lagMilliseconds {
             problem = problem.with("lag_ms", .number(UInt64(max(0, lag))))
         }
-        var response = bare(problem, traits: traits, context: context)
-        addContext(to: &response, revision: context.revision, traits: traits, context: context)
+        var response = baseResponse(problem, traits: traits, context: context)
+        addStandardHeaders(to: &response, revision: context.revision, traits: traits, context: context)
         if let requestID = context.requestID {
             response.setField("Parley-Request-Id", requestID.description)
         }
@@ -127,17 +127,17 @@ extension NativeAPI {
 
     /// Renders a problem that was found before the node's state was consulted. ``complete(_:context:)`` adds
     /// the revision and request ID later.
-    func early(_ problem: Problem, traits: RequestTraits) -> HTTP.Response {
-        var response = bare(problem, traits: traits, context: nil)
-        addOrigin(to: &response, traits: traits)
+    func earlyResponse(_ problem: Problem, traits: RequestTraits) -> HTTP.Response {
+        var response = baseResponse(problem, traits: traits, context: nil)
+        addCORSHeaders(to: &response, traits: traits)
         return response
     }
 
-    private func bare(
-        _ problem: Problem, traits: RequestTraits, context: AnswerContext?
+    private func baseResponse(
+        _ problem: Problem, traits: RequestTraits, context: ResponseContext?
     ) -> HTTP.Response {
         let entry = problem.code.entry
-        if traits.flags.contains(.events), var stream = streamOfRefusal(problem, context) {
+        if traits.flags.contains(.events), var stream = errorEventStream(problem, context) {
             stream.problem = problem.code
             return stream
         }
@@ -159,19 +159,19 @@ extension NativeAPI {
             // Send one header per challenge, because browsers and Java's HttpClient read only the first
             // challenge in a line.
             response.addField("WWW-Authenticate", "Bearer realm=\"parley\"" as StaticString)
-            if !traits.flags.contains(.isByScript) {
+            if !traits.flags.contains(.isFromScript) {
                 response.addField("WWW-Authenticate", "Basic realm=\"parley\"" as StaticString)
             }
         }
         if entry.code == .unsupportedMediaType {
             response.addField("Accept-Encoding", "identity" as StaticString)
         }
-        response.closes = problem.closes
+        response.closes = problem.closesConnection
         return response
     }
 
     private func document(
-        _ problem: Problem, traits: RequestTraits, context: AnswerContext?
+        _ problem: Problem, traits: RequestTraits, context: ResponseContext?
     ) -> [UInt8] {
         var json = JSONWriter(pretty: traits.flags.contains(.pretty))
         write(problem, context: context, to: &json)
@@ -180,7 +180,7 @@ extension NativeAPI {
     }
 
     /// Writes a problem as a JSON object, for a response body or the `error` member of a stream line.
-    func write(_ problem: Problem, context: AnswerContext?, to json: inout JSONWriter) {
+    func write(_ problem: Problem, context: ResponseContext?, to json: inout JSONWriter) {
         let entry = problem.code.entry
         json.beginObject()
         json.field("type", "/problems/\(entry.name)")

@@ -1,7 +1,7 @@
 // The error catalogue's entries for node and cluster failures.
 
 extension ProblemCode {
-    static let ofTheServer: [Entry] = [
+    static let serverErrors: [Entry] = [
         entry(
             .internal, "internal", 500, "Internal error", applied: .unknown, retry: .withIdempotencyKey,
             cause: "A bug in the server.", remedy: "Report it with the request id.",

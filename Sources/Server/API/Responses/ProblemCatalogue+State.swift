@@ -1,7 +1,7 @@
 // The error catalogue's entries for conflicts with the stored state, and for exceeded limits.
 
 extension ProblemCode {
-    static let ofTheState: [Entry] = [
+    static let stateErrors: [Entry] = [
         entry(
             .alreadyExists, "already_exists", 409, "Already exists",
             cause: "The resource already exists, for example a key in an import with mode=create.",

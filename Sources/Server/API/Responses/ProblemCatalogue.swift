@@ -10,7 +10,7 @@ extension ProblemCode {
             cause: cause, remedy: remedy, example: example)
     }
 
-    static let ofTheRequest: [Entry] = [
+    static let requestErrors: [Entry] = [
         entry(
             .badRequest, "bad_request", 400, "Bad request",
             cause: "A parameter has an invalid value, or parts of the request conflict.",

@@ -264,5 +264,5 @@ extension ProblemCode {
     }
 
     /// Every code with its explanation, in the order of the cases.
-    public static let catalogue: [Entry] = ofTheRequest + ofTheState + ofTheServer
+    public static let catalogue: [Entry] = requestErrors + stateErrors + serverErrors
 }

@@ -2,26 +2,26 @@
 
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Converts a rejected coordination command to a problem.
-    static func problem(_ refusal: CoordinationRefusal) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: CoordinationRejection) -> Problem {
+        switch rejection {
         case .leaseNotFound(let id):
             Problem(.leaseNotFound, "there is no lease '\(id)'").with("lease", .text(id))
         case .leaseExists(let id):
             Problem(.alreadyExists, "the lease '\(id)' already exists").with("lease", .text(id))
-        case .queue(let refusal): problem(refusal)
-        case .barrier(let refusal): problem(refusal)
-        case .task(let refusal): problem(refusal)
-        case .job(let refusal): problem(refusal)
-        case .participant(let refusal): problem(refusal)
-        case .group(let refusal): problem(refusal)
-        case .member(let refusal): problem(refusal)
-        case .access(let refusal): problem(refusal)
+        case .queue(let rejection): problem(rejection)
+        case .barrier(let rejection): problem(rejection)
+        case .task(let rejection): problem(rejection)
+        case .job(let rejection): problem(rejection)
+        case .participant(let rejection): problem(rejection)
+        case .group(let rejection): problem(rejection)
+        case .member(let rejection): problem(rejection)
+        case .access(let rejection): problem(rejection)
         case .historyBounds(let minimum, let maximum):
             Problem(.invalid, "min_revisions would be \(minimum), more than max_revisions, \(maximum)").with(
                 "errors", .errors([.init(field: "min_revisions", message: "is more than max_revisions")]))
-        case .seat: Problem(.internal, "the outcome does not belong to the request")
+        case .lock: Problem(.internal, "the outcome does not belong to the request")
         case .outcomeEvicted:
             Problem(
                 .outcomeUnknown,

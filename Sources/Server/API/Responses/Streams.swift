@@ -5,25 +5,26 @@ import JSON
 import Primitives
 package import WatchProtocol
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Returns the item count and the time after which a stream ends; nil means no limit.
-    func streamEnd(_ parameters: Parameters) throws(Problem) -> (most: Int?, wait: Instant.Span?) {
-        let most = settings.limits.maximumStream
+    func streamEnd(_ parameters: Parameters) throws(Problem) -> (most: Int?, wait: Instant.TimeAmount?) {
+        let maximum = settings.limits.maximumStream
         return (
             try parameters.number(.max, in: 1...1_000_000_000).map { Int($0) },
-            try parameters.span(.wait, most: most) ?? parameters.preferredWait.map { min($0, most) }
+            try parameters.duration(.wait, maximum: maximum)
+                ?? parameters.preferredWait.map { min($0, maximum) }
         )
     }
 
     /// Whether the client prefers server-sent events.
-    package func wantsEvents(_ request: HTTP.Request) -> Bool {
+    package func prefersEventStream(_ request: HTTP.Request) -> Bool {
         guard let accept = request.field("accept"), accept.count > 3 else { return false }
-        return AcceptedTypes(of: request).names("text/event-stream", before: "application/x-ndjson")
+        return AcceptedTypes(of: request).prefers("text/event-stream", over: "application/x-ndjson")
     }
 
     /// Returns the response head of a stream, which is the whole response to a HEAD request.
     func streamHead(
-        _ format: WatchFormat, revision: Revision, traits: RequestTraits, context: AnswerContext
+        _ format: WatchFormat, revision: Revision, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let isEvents = format == .events
         var head = HTTP.Response(
@@ -32,7 +33,7 @@ extension NativeAPI {
         head.addField("X-Content-Type-Options", "nosniff" as StaticString)
         head.addField("Cache-Control", "no-store" as StaticString)
         head.addField("X-Accel-Buffering", "no" as StaticString)
-        addContext(to: &head, revision: revision, traits: traits, context: context)
+        addStandardHeaders(to: &head, revision: revision, traits: traits, context: context)
         if traits.flags.contains(.isHead) { head.body = [] }
         return head
     }
@@ -40,7 +41,7 @@ extension NativeAPI {
     /// Renders a temporary error as a short event stream. A browser's `EventSource` never retries after an
     /// error status, but does reconnect after a stream ends. Returns nil for errors that a retry would not
     /// fix.
-    func streamOfRefusal(_ problem: Problem, _ context: AnswerContext?) -> HTTP.Response? {
+    func errorEventStream(_ problem: Problem, _ context: ResponseContext?) -> HTTP.Response? {
         let status = problem.code.entry.status
         guard status >= 500 || status == 429 else { return nil }
         let pause = "retry: \(max(1, problem.retryAfter ?? 1) * 1000)\n"
@@ -49,16 +50,16 @@ extension NativeAPI {
             body: Array(pause.utf8) + line(problem, .events, context: context))
         response.addField("X-Content-Type-Options", "nosniff" as StaticString)
         response.addField("Cache-Control", "no-store" as StaticString)
-        response.closes = problem.closes
+        response.closes = problem.closesConnection
         return response
     }
 
     /// Renders the error item that ends a stream.
-    package func lastLine(_ problem: Problem, _ format: WatchFormat, context: AnswerContext) -> [UInt8] {
+    package func lastLine(_ problem: Problem, _ format: WatchFormat, context: ResponseContext) -> [UInt8] {
         line(problem, format, context: context)
     }
 
-    func line(_ problem: Problem, _ format: WatchFormat, context: AnswerContext?) -> [UInt8] {
+    func line(_ problem: Problem, _ format: WatchFormat, context: ResponseContext?) -> [UInt8] {
         watchLine("error", format) { json in
             json.name("error")
             write(problem, context: context, to: &json)

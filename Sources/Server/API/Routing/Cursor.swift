@@ -7,7 +7,7 @@ import Store
 
 /// Where the next page of a list begins.
 struct CursorPosition: Sendable, Equatable {
-    enum Place: Sendable, Equatable {
+    enum Anchor: Sendable, Equatable {
         /// After this key, in key order.
         case key([UInt8])
         /// After this many entries, in any other order.
@@ -20,11 +20,11 @@ struct CursorPosition: Sendable, Equatable {
 
     /// The revision of the first page; 0 for an open-ended history, which is append-only.
     let revision: Revision
-    let place: Place
+    let anchor: Anchor
 
     /// Whether this kind of position is valid for the query's sort order.
-    func fits(_ query: RangeQuery) -> Bool {
-        switch place {
+    func isValid(_ query: RangeQuery) -> Bool {
+        switch anchor {
         case .key: query.sort == .key
         case .offset: query.sort != .key
         case .history, .difference: false
@@ -47,10 +47,10 @@ extension CursorPosition {
             guard try reader.fixed(UInt64.self) == fingerprint else { return nil }
             revision = try reader.counter()
             switch try reader.byte() {
-            case 0: place = .key(Array(try reader.sized()))
-            case 1: place = .offset(try reader.count())
-            case 2: place = .history(try reader.counter())
-            case 3: place = .difference(from: try reader.counter(), after: Array(try reader.sized()))
+            case 0: anchor = .key(Array(try reader.sized()))
+            case 1: anchor = .offset(try reader.count())
+            case 2: anchor = .history(try reader.counter())
+            case 3: anchor = .difference(from: try reader.counter(), after: Array(try reader.sized()))
             default: return nil
             }
             try reader.expectEnd()
@@ -63,7 +63,7 @@ extension CursorPosition {
         writer.byte(Self.version)
         writer.fixed(fingerprint)
         writer.counter(revision)
-        switch place {
+        switch anchor {
         case .key(let key):
             writer.byte(0)
             writer.sized(key)
@@ -123,11 +123,11 @@ struct PageLink: Sendable {
 
     /// Returns the `Link` header value (RFC 8288) for the page at `cursor`.
     func next(_ cursor: String) -> String {
-        let kept = query.split(separator: UInt8(ascii: "&")).filter { part in
+        let retained = query.split(separator: UInt8(ascii: "&")).filter { part in
             !Self.replaced.contains { part.starts(with: $0.utf8) }
         }
         var target = path + [UInt8(ascii: "?")]
-        for part in kept { target += part + [UInt8(ascii: "&")] }
+        for part in retained { target += part + [UInt8(ascii: "&")] }
         // Angle brackets in the path or query would end the link early.
         let link = String(decoding: target, as: UTF8.self).replacing("<", with: "%3C").replacing(
             ">", with: "%3E")

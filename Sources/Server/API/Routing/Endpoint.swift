@@ -8,7 +8,7 @@ import Store
 
 extension RouteEntry {
     /// Converts a request for this route to a plan.
-    typealias Planning = @Sendable (NativeAPI, Asked) throws(Problem) -> Plan
+    typealias Planner = @Sendable (HTTPAPI, RequestContext) throws(Problem) -> Plan
 
     /// The source of an action's fields, apart from those in the path.
     enum Source { case parameters, json }
@@ -16,29 +16,32 @@ extension RouteEntry {
     /// An action together with its output.
     struct Reply<A: Action> {
         let action: A
-        let given: A.Given
+        let output: A.Output
         /// Whether the `Accept` header lists JSON explicitly.
         let wantsJSON: Bool
     }
 
     /// The response to render for an action's output.
-    enum Telling {
+    enum ResponseBody {
         /// A JSON object with this status and these members.
         case json(Int, (inout JSONWriter) -> Void)
         case problem(Problem)
         case raw(HTTP.Response)
 
-        static func json(_ members: @escaping (inout JSONWriter) -> Void) -> Telling { .json(200, members) }
+        static func json(_ members: @escaping (inout JSONWriter) -> Void) -> ResponseBody {
+            .json(200, members)
+        }
 
         /// Renders the output's fields and any extra ones. The status is 201 if a resource was created, and
         /// 204 if the output is empty.
         static func fields(
-            _ given: some ActionResult & Fielded, _ more: @escaping (inout JSONWriter) -> Void = { _ in }
-        ) -> Telling {
-            if given.isEmpty { return .raw(HTTP.Response(status: 204)) }
-            return .json(given.isNew ? 201 : 200) { json in
-                json.fields(given)
-                more(&json)
+            _ output: some ActionResult & FieldCodable,
+            _ extraFields: @escaping (inout JSONWriter) -> Void = { _ in }
+        ) -> ResponseBody {
+            if output.isEmpty { return .raw(HTTP.Response(status: 204)) }
+            return .json(output.isNew ? 201 : 200) { json in
+                json.fields(output)
+                extraFields(&json)
             }
         }
     }
@@ -47,43 +50,47 @@ extension RouteEntry {
     static func write<A: AuthorizedAction>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ action: A.Type,
         from source: Source = .parameters
-    ) -> RouteEntry where A.Given: Fielded {
-        write(name, method, pattern, action, from: source) { .fields($0.given) }
+    ) -> RouteEntry where A.Output: FieldCodable {
+        write(name, method, pattern, action, from: source) { .fields($0.output) }
     }
 
     /// A route that performs an action and requires the permission that the action declares.
     static func write<A: AuthorizedAction>(
         _ name: String, _ method: HTTP.Method, _ pattern: String, _ action: A.Type,
         from source: Source = .parameters,
-        isFenced: Bool = true, mayHold: Bool = false, told: @escaping @Sendable (Reply<A>) -> Telling
+        isFenced: Bool = true, allowsHold: Bool = false,
+        render: @escaping @Sendable (Reply<A>) -> ResponseBody
     ) -> RouteEntry {
         write(
-            name, method, pattern, .of(action), action, from: source, isFenced: isFenced, mayHold: mayHold,
-            told: told)
+            name, method, pattern, .of(action), action, from: source, isFenced: isFenced,
+            allowsHold: allowsHold,
+            render: render)
     }
 
     /// Defines a route that applies an action and renders its output with a closure.
     static func write<A: Action>(
-        _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand, _: A.Type,
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _: A.Type,
         from source: Source = .parameters,
-        isFenced: Bool = true, mayHold: Bool = false, told: @escaping @Sendable (Reply<A>) -> Telling
+        isFenced: Bool = true, allowsHold: Bool = false,
+        render: @escaping @Sendable (Reply<A>) -> ResponseBody
     ) -> RouteEntry {
         var names = ParameterNames(pattern)
-        var blank = A()
-        if source == .parameters { blank.fields(&names) }
-        if A.nothing != nil { names.add(.wait) }
-        if mayHold {
+        var template = A()
+        if source == .parameters { template.fields(&names) }
+        if A.emptyOutput != nil { names.add(.wait) }
+        if allowsHold {
             names.add(.hold)
             names.add(.onDisconnect)
         }
         let shared = isFenced ? Parameter.fenced : Parameter.routing
-        var entry = RouteEntry(name, method, pattern, demand, names.parameters + shared) {
-            api, asked throws(Problem) in
-            var fields = try AskedFields(asked, pattern, source, api)
-            var said = A()
-            try said.fields(&fields)
+        var entry = RouteEntry(name, method, pattern, authorization, names.parameters + shared) {
+            api, request throws(Problem) in
+            var fields = try RequestFieldDecoder(request, pattern, source, api)
+            var action = A()
+            try action.fields(&fields)
             try fields.finish()
-            return .write(try plan(said, method, asked, api, mayHold: mayHold, told: told))
+            return .write(try plan(action, method, request, api, allowsHold: allowsHold, render: render))
         }
         if source == .parameters { entry.queryType = A.self }
         return entry
@@ -91,74 +98,76 @@ extension RouteEntry {
 
     /// Defines a route that applies the action that `read` parses from the request.
     static func write<A: Action>(
-        _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand,
-        told: @escaping @Sendable (Reply<A>) -> Telling,
-        _ read: @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> A
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        render: @escaping @Sendable (Reply<A>) -> ResponseBody,
+        _ read: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> A
     ) -> RouteEntry {
-        RouteEntry(name, method, pattern, demand, Parameter.routing) { api, asked throws(Problem) in
-            .write(try plan(try read(api, asked), method, asked, api, mayHold: false, told: told))
+        RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in
+            .write(try plan(try read(api, request), method, request, api, allowsHold: false, render: render))
         }
     }
 
     static func plan<A: Action>(
-        _ action: A, _ method: HTTP.Method, _ asked: Asked, _ api: NativeAPI, mayHold: Bool,
-        told: @escaping @Sendable (Reply<A>) -> Telling
+        _ action: A, _ method: HTTP.Method, _ request: RequestContext, _ api: HTTPAPI, allowsHold: Bool,
+        render: @escaping @Sendable (Reply<A>) -> ResponseBody
     ) throws(Problem) -> WritePlan {
-        let wantsJSON = asked.request.fieldText("accept")?.lowercased().contains("json") ?? false
-        let place = method == .put ? asked.request.path : nil
-        var form = ActionForm { api, result, plan, context in
-            guard let given = result as? A.Given else { return nil }
-            let telling = told(Reply(action: action, given: given, wantsJSON: wantsJSON))
-            return api.answer(plan, telling, madeAt: place, context)
+        let wantsJSON = request.http.fieldText("accept")?.lowercased().contains("json") ?? false
+        let location = method == .put ? request.http.path : nil
+        var form = ActionRenderer { api, result, plan, context in
+            guard let output = result as? A.Output else { return nil }
+            let body = render(Reply(action: action, output: output, wantsJSON: wantsJSON))
+            return api.actionResponse(plan, body, createdAt: location, context)
         }
-        if let row = action.waitsFor, let nothing = A.nothing,
-            let wait = try api.patience(asked.parameters),
+        if let row = action.waitsFor, let nothing = A.emptyOutput,
+            let wait = try api.waitOrPreferredWait(request.parameters),
             wait > .zero
         {
-            form.repeats = RepeatPlan(row: row, wait: wait, nothing: .done(nothing))
+            form.retry = RetryPlan(row: row, wait: wait, emptyOutcome: .done(nothing))
         }
-        var plan = try api.write(.operation(.act(action)), .act(form), asked)
+        var plan = try api.write(.operation(.act(action)), .act(form), request)
         // Ignore `return=minimal`: no other client gets the items that were handed out, so the body must
         // include them.
-        if A.nothing != nil { plan.traits.flags.remove(.minimal) }
-        return mayHold ? try api.heldIfAsked(plan, asked) : plan
+        if A.emptyOutput != nil { plan.traits.flags.remove(.minimal) }
+        return allowsHold ? try api.applyingHoldParameter(plan, request) : plan
     }
 
     /// Defines a read route. `makeQuery` parses the parameters and returns the query. A route that accepts
     /// `wait` is a long poll.
     static func read(
-        _ name: String, _ pattern: String, _ demand: Demand, _ parameters: [Parameter] = [],
-        _ look: @escaping @Sendable (NativeAPI, Asked) throws(Problem) -> Question
+        _ name: String, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter] = [],
+        _ makeQuery: @escaping @Sendable (HTTPAPI, RequestContext) throws(Problem) -> ReadQuery
     ) -> RouteEntry {
-        RouteEntry(name, .get, pattern, demand, Parameter.freshness + parameters) {
-            api, asked throws(Problem) in
-            let question = try look(api, asked)
-            let freshness = try api.freshness(asked.parameters)
+        RouteEntry(name, .get, pattern, authorization, Parameter.freshness + parameters) {
+            api, request throws(Problem) in
+            let query = try makeQuery(api, request)
+            let freshness = try api.freshness(request.parameters)
             return .read(
                 ReadPlan(
-                    target: .question(question), freshness: freshness, wait: try api.wait(asked.parameters),
-                    traits: asked.traits))
+                    target: .query(query), freshness: freshness, wait: try api.wait(request.parameters),
+                    traits: request.traits))
         }
     }
 
     /// Defines a route that lists resources by name, a page at a time.
-    static func list<Thing>(
-        _ name: String, _ pattern: String, _ demand: Demand, named: @escaping @Sendable (Thing) -> String,
-        write: @escaping @Sendable (Thing, inout JSONWriter) -> Void,
-        _ things: @escaping @Sendable (borrowing Keyspace, String?, Int) -> [Thing]
+    static func list<Resource>(
+        _ name: String, _ pattern: String, _ authorization: RouteAuthorization,
+        named: @escaping @Sendable (Resource) -> String,
+        write: @escaping @Sendable (Resource, inout JSONWriter) -> Void,
+        _ fetch: @escaping @Sendable (borrowing Keyspace, String?, Int) -> [Resource]
     ) -> RouteEntry {
         let fingerprint = fnv1a(pattern.utf8.dropFirst())
-        return read(name, pattern, demand, [.limit, .cursor]) { api, asked throws(Problem) in
-            let limit = try api.limit(asked.parameters) ?? api.settings.limits.pageCount
-            let after = try api.place(asked.parameters, in: fingerprint)
-            let link = PageLink(asked.request)
+        return read(name, pattern, authorization, [.limit, .cursor]) { api, request throws(Problem) in
+            let limit = try api.limit(request.parameters) ?? api.settings.limits.pageCount
+            let after = try api.cursorName(request.parameters, in: fingerprint)
+            let link = PageLink(request.http)
             return .response { api, keyspace, traits, context in
-                let found = things(keyspace, after, limit + 1)
+                let found = fetch(keyspace, after, limit + 1)
                 let last = found.count > limit ? named(found[limit - 1]) : nil
                 return api.page(last, fingerprint, link, keyspace.revision, traits, context) { json in
-                    for thing in found.prefix(limit) {
+                    for item in found.prefix(limit) {
                         json.beginObject()
-                        write(thing, &json)
+                        write(item, &json)
                         json.endObject()
                     }
                 }
@@ -168,33 +177,33 @@ extension RouteEntry {
 }
 
 /// A read that carries its own rendering closure.
-public struct Question: Sendable {
+public struct ReadQuery: Sendable {
     /// The row whose change ends a wait; if nil, any key change may end it.
     var awaitedRow: RowKey?
-    let answer: @Sendable (NativeAPI, borrowing Keyspace, RequestTraits, AnswerContext, Bool) -> ReadAnswer
+    let render: @Sendable (HTTPAPI, borrowing Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
 
     /// Creates a query that builds its own response and never waits.
     static func response(
-        _ answer:
-            @escaping @Sendable (NativeAPI, borrowing Keyspace, RequestTraits, AnswerContext) ->
+        _ render:
+            @escaping @Sendable (HTTPAPI, borrowing Keyspace, RequestTraits, ResponseContext) ->
             HTTP.Response
-    ) -> Question {
-        Question { api, keyspace, traits, context, _ in .answer(answer(api, keyspace, traits, context)) }
+    ) -> ReadQuery {
+        ReadQuery { api, keyspace, traits, context, _ in .response(render(api, keyspace, traits, context)) }
     }
 
     /// Creates a query from a keyspace lookup. The lookup may return `.wait` if its second argument is true.
-    static func found(
-        _ look: @escaping @Sendable (Keyspace, Bool) -> Finding
-    ) -> Question {
-        Question { api, keyspace, traits, context, mayWait in
-            switch look(copy keyspace, mayWait) {
+    static func lookup(
+        _ body: @escaping @Sendable (Keyspace, Bool) -> LookupResult
+    ) -> ReadQuery {
+        ReadQuery { api, keyspace, traits, context, canWait in
+            switch body(copy keyspace, canWait) {
             case .wait: return .wait
-            case .refused(let refusal):
-                return .answer(api.problem(NativeAPI.problem(refusal), traits: traits, context: context))
+            case .rejected(let rejection):
+                return .response(api.problem(HTTPAPI.problem(rejection), traits: traits, context: context))
             case .problem(let problem):
-                return .answer(api.problem(problem, traits: traits, context: context))
+                return .response(api.problem(problem, traits: traits, context: context))
             case .json(let members):
-                return .answer(
+                return .response(
                     api.json(revision: keyspace.revision, traits: traits, context: context) { json in
                         json.beginObject()
                         members(&json)
@@ -206,42 +215,44 @@ public struct Question: Sendable {
 }
 
 /// The result of a keyspace lookup.
-enum Finding {
+enum LookupResult {
     case wait
-    case refused(CoordinationRefusal)
+    case rejected(CoordinationRejection)
     case problem(Problem)
     /// A JSON object with these members.
     case json((inout JSONWriter) -> Void)
 }
 
 /// Renders the outcome of an action.
-struct ActionForm: Sendable {
+struct ActionRenderer: Sendable {
     /// Returns nil if the result belongs to a different action.
-    let answer: @Sendable (NativeAPI, any ActionResult, WritePlan, AnswerContext) -> HTTP.Response?
+    let render: @Sendable (HTTPAPI, any ActionResult, WritePlan, ResponseContext) -> HTTP.Response?
     /// If set, the action is retried while its result is empty.
-    var repeats: RepeatPlan?
+    var retry: RetryPlan?
     /// The `wait` parameter of a membership change.
-    var membershipWait: Instant.Span?
+    var membershipWait: Instant.TimeAmount?
 
     init(
-        answer: @escaping @Sendable (NativeAPI, any ActionResult, WritePlan, AnswerContext) -> HTTP.Response?
-    ) { self.answer = answer }
+        render: @escaping @Sendable (HTTPAPI, any ActionResult, WritePlan, ResponseContext) -> HTTP.Response?
+    ) { self.render = render }
 }
 
-extension NativeAPI {
-    fileprivate func answer(
-        _ plan: WritePlan, _ telling: RouteEntry.Telling, madeAt place: [UInt8]?, _ context: AnswerContext
+extension HTTPAPI {
+    fileprivate func actionResponse(
+        _ plan: WritePlan, _ body: RouteEntry.ResponseBody, createdAt location: [UInt8]?,
+        _ context: ResponseContext
     ) -> HTTP.Response {
-        switch telling {
+        switch body {
         case .problem(let problem): return self.problem(problem, traits: plan.traits, context: context)
         case .json(let status, let members):
-            var response = answer(
+            var response = writeResponse(
                 plan, status: status, revision: context.revision, context: context, members)
-            if status == 201, let place { response.addField("Location", place) }
+            if status == 201, let location { response.addField("Location", location) }
             return response
         case .raw(var response):
             response.addField("Cache-Control", "no-store" as StaticString)
-            addContext(to: &response, revision: context.revision, traits: plan.traits, context: context)
+            addStandardHeaders(
+                to: &response, revision: context.revision, traits: plan.traits, context: context)
             if let requestID = context.requestID {
                 response.addField("Parley-Request-Id", requestID.description)
             }

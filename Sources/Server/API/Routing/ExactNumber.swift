@@ -4,7 +4,7 @@
 struct ExactNumber: Equatable, Comparable {
     /// Digits may represent powers of ten from -400 to 399. That covers every double in its shortest form,
     /// with 50 digits to spare.
-    static let reach = 400
+    static let exponentLimit = 400
 
     let isNegative: Bool
     /// The digits, most significant first, without leading or trailing zeros, so that equal numbers have
@@ -40,7 +40,8 @@ struct ExactNumber: Equatable, Comparable {
         self.digits = Array(digits.drop { $0 == 0 })
         self.exponent = self.digits.isEmpty ? 0 : exponent
         isNegative = text.first == UInt8(ascii: "-") && !self.digits.isEmpty
-        guard self.exponent >= -Self.reach, self.exponent + self.digits.count <= Self.reach else {
+        guard self.exponent >= -Self.exponentLimit, self.exponent + self.digits.count <= Self.exponentLimit
+        else {
             return nil
         }
     }
@@ -62,13 +63,13 @@ struct ExactNumber: Equatable, Comparable {
 struct ExactSum {
     /// The uncarried digit sum for each power of ten, lowest first. The extra columns hold the carry from the
     /// maximum number of job parts.
-    private var places = [Int](repeating: 0, count: 2 * ExactNumber.reach + 8)
+    private var columns = [Int](repeating: 0, count: 2 * ExactNumber.exponentLimit + 8)
 
     mutating func add(_ number: ExactNumber) {
-        var place = number.exponent + ExactNumber.reach
+        var column = number.exponent + ExactNumber.exponentLimit
         for digit in number.digits.reversed() {
-            places[place] += number.isNegative ? -Int(digit) : Int(digit)
-            place += 1
+            columns[column] += number.isNegative ? -Int(digit) : Int(digit)
+            column += 1
         }
     }
 
@@ -76,24 +77,24 @@ struct ExactSum {
     var json: [UInt8] {
         let positive = carried(1)
         let digits = positive ?? carried(-1) ?? []
-        let ones = ExactNumber.reach
+        let ones = ExactNumber.exponentLimit
         let top = max(ones, digits.lastIndex { $0 != 0 } ?? ones)
         let bottom = min(ones, digits.firstIndex { $0 != 0 } ?? ones)
         var text: [UInt8] = positive == nil ? [UInt8(ascii: "-")] : []
-        for place in (bottom...top).reversed() {
-            text.append(UInt8(ascii: "0") + UInt8(digits[place]))
-            if place == ones, bottom < ones { text.append(UInt8(ascii: ".")) }
+        for column in (bottom...top).reversed() {
+            text.append(UInt8(ascii: "0") + UInt8(digits[column]))
+            if column == ones, bottom < ones { text.append(UInt8(ascii: ".")) }
         }
         return text
     }
 
     /// Returns the digits of the sum multiplied by `sign` (1 or -1); nil if that is negative.
     private func carried(_ sign: Int) -> [Int]? {
-        var (digits, carry) = (places, 0)
-        for place in digits.indices {
-            let value = digits[place] * sign + carry
-            digits[place] = (value % 10 + 10) % 10
-            carry = (value - digits[place]) / 10
+        var (digits, carry) = (columns, 0)
+        for column in digits.indices {
+            let value = digits[column] * sign + carry
+            digits[column] = (value % 10 + 10) % 10
+            carry = (value - digits[column]) / 10
         }
         return carry < 0 ? nil : digits
     }

@@ -8,39 +8,39 @@ struct Listing {
     private(set) var rows: [Row] = []
     private(set) var commonPrefixes: [[UInt8]] = []
     /// Where the next page begins; nil if this is the last.
-    private(set) var next: CursorPosition.Place?
+    private(set) var next: CursorPosition.Anchor?
 
-    init(_ query: RangeQuery, keyspace: borrowing Keyspace, limits: NativeAPI.Limits) throws(Problem) {
+    init(_ query: RangeQuery, keyspace: borrowing Keyspace, limits: HTTPAPI.Limits) throws(Problem) {
         let limit = query.limit ?? limits.maximumPageCount
         if let delimiter = query.delimiter {
             try fold(query, by: delimiter, limit: limit, keyspace: keyspace)
         } else if query.sort == .key {
             try page(query, limit: limit, keyspace: keyspace)
         } else {
-            try sort(query, limit: limit, most: limits.sortedCount, keyspace: keyspace)
+            try sort(query, limit: limit, maximum: limits.sortedCount, keyspace: keyspace)
         }
         truncate(to: limits.pageBytes, query)
     }
 
     /// Moves the rows that exceed `bytes` to the next page.
     private mutating func truncate(to bytes: Int, _ query: RangeQuery) {
-        let kept = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
-        guard kept.count < rows.count, let last = kept.last?.key else { return }
-        rows = kept
+        let fitting = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
+        guard fitting.count < rows.count, let last = fitting.last?.key else { return }
+        rows = fitting
         if query.delimiter != nil || query.sort == .key {
             commonPrefixes.removeAll { last.lexicographicallyPrecedes($0) }
             next = .key(last)
-        } else if case .offset(let start)? = query.position?.place {
-            next = .offset(start + kept.count)
+        } else if case .offset(let start)? = query.position?.anchor {
+            next = .offset(start + fitting.count)
         } else {
-            next = .offset(kept.count)
+            next = .offset(fitting.count)
         }
     }
 
     private mutating func fold(
         _ query: RangeQuery, by delimiter: [UInt8], limit: Int, keyspace: borrowing Keyspace
     ) throws(Problem) {
-        let page = try keyspace.fold(
+        let page = try keyspace.listDelimited(
             query.range, by: delimiter, skipping: query.prefixCount, at: query.revision, limit: limit,
             after: query.position?.key
         ).orProblem()
@@ -81,7 +81,7 @@ struct Listing {
 
     /// Sorting by anything but the key needs the whole range in memory, so the range's size is limited.
     private mutating func sort(
-        _ query: RangeQuery, limit: Int, most: Int, keyspace: borrowing Keyspace
+        _ query: RangeQuery, limit: Int, maximum: Int, keyspace: borrowing Keyspace
     ) throws(Problem) {
         var found: [Row] = []
         var tooMany = false
@@ -90,18 +90,19 @@ struct Listing {
             in: query.range, at: query.revision, withValues: query.sort == .value
         ) { row in
             if row.modRevision <= since { return true }
-            tooMany = found.count == most
+            tooMany = found.count == maximum
             if !tooMany { found.append(row) }
             return !tooMany
         }.orProblem()
         guard !tooMany else {
             throw Problem(
-                .invalid, "more than \(most) keys can't be sorted by \(query.sort.rawValue); narrow the range"
+                .invalid,
+                "more than \(maximum) keys can't be sorted by \(query.sort.rawValue); narrow the range"
             ).with("errors", .errors([.init(field: "sort", message: "the range has too many keys")]))
         }
         let sorted = Self.sorted(found, by: query.sort, descending: query.descending)
         var start = 0
-        if case .offset(let offset)? = query.position?.place { start = min(offset, sorted.count) }
+        if case .offset(let offset)? = query.position?.anchor { start = min(offset, sorted.count) }
         rows = Array(sorted[start...].prefix(limit))
         if start + rows.count < sorted.count { next = .offset(start + rows.count) }
     }
@@ -130,7 +131,7 @@ struct Listing {
 extension CursorPosition {
     /// The key to resume after, if the listing is in key order.
     var key: [UInt8]? {
-        guard case .key(let key) = place else { return nil }
+        guard case .key(let key) = anchor else { return nil }
         return key
     }
 }
@@ -140,8 +141,8 @@ extension Result where Failure == ReadError {
     func orProblem() throws(Problem) -> Success {
         switch self {
         case .success(let value): return value
-        case .failure(.compacted(let compact, let current)): throw NativeAPI.compacted(compact, current)
-        case .failure(.future(let current)): throw NativeAPI.future(current)
+        case .failure(.compacted(let compact, let current)): throw HTTPAPI.compacted(compact, current)
+        case .failure(.future(let current)): throw HTTPAPI.future(current)
         }
     }
 }

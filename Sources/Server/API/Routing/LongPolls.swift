@@ -11,7 +11,7 @@ extension ReadPlan {
             if case .one(let id) = query.target { return RowKey(.task, id.number) }
         case .jobs(let query):
             if case .one(let id) = query.target { return RowKey(.job, id.number) }
-        case .question(let question): return question.awaitedRow
+        case .query(let readQuery): return readQuery.awaitedRow
         default: break
         }
         return nil
@@ -29,18 +29,18 @@ extension ReadPlan {
 extension WritePlan {
     /// The rows whose change makes a retry worthwhile. A task claim has one for each of its kinds.
     public var awaitedRows: [RowKey] {
-        if case .task(let form) = form, let kinds = form.claim?.kinds, kinds.count > 1 {
+        if case .task(let form) = responseKind, let kinds = form.claim?.kinds, kinds.count > 1 {
             return Set(kinds).sorted().map { RowKey(.taskLane, $0) }
         }
-        return repeats.map { [$0.row] } ?? []
+        return retry.map { [$0.row] } ?? []
     }
 }
 
-extension Question {
+extension ReadQuery {
     /// Returns the same query, re-evaluated only when `row` changes.
-    func awaiting(_ row: RowKey) -> Question {
-        var question = self
-        question.awaitedRow = row
-        return question
+    func awaiting(_ row: RowKey) -> ReadQuery {
+        var query = self
+        query.awaitedRow = row
+        return query
     }
 }

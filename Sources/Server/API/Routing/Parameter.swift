@@ -48,7 +48,7 @@ public enum Parameter: String, Sendable, CaseIterable {
 
     /// Parameters reserved for future versions. They would change a request's meaning, so they are rejected
     /// explicitly.
-    static let later: Set<String> = [
+    static let reserved: Set<String> = [
         "fanout", "as_of",
     ]
 }

@@ -6,9 +6,9 @@ import Store
 
 /// A request's query parameters. Each appears at most once and is accepted by the route.
 struct Parameters {
-    private var given: [(name: Parameter, value: [UInt8])] = []
+    private var values: [(name: Parameter, value: [UInt8])] = []
     /// `Prefer: wait=30` (RFC 7240). As a preference, it is ignored where it does not apply.
-    var preferredWait: Instant.Span?
+    var preferredWait: Instant.TimeAmount?
     /// `Prefer: redirect`.
     var prefersRedirect = false
 
@@ -29,27 +29,27 @@ struct Parameters {
                 throw Problem(.badRequest, "\(name.rawValue) is given twice")
                     .with("parameter", .text(name.rawValue))
             }
-            given.append((name, parameter.value))
+            values.append((name, parameter.value))
         }
     }
 
     private static func explain(_ error: QueryError) -> String {
         switch error {
-        case .malformedEncoding(let place): "parameter \(place + 1) is wrongly percent-encoded"
-        case .emptyName(let place): "parameter \(place + 1) has no name"
-        case .nameNotText(let place): "the name of parameter \(place + 1) is not UTF-8"
+        case .malformedEncoding(let index): "parameter \(index + 1) is wrongly percent-encoded"
+        case .emptyName(let index): "parameter \(index + 1) has no name"
+        case .nameNotText(let index): "the name of parameter \(index + 1) is not UTF-8"
         }
     }
 
     private static func unknown(_ name: String, on route: RouteEntry) -> Problem {
         let shown = readable(name.utf8)
-        if Parameter.later.contains(name) {
+        if Parameter.reserved.contains(name) {
             return Problem(.notImplemented, "the parameter \(shown) is not supported yet")
                 .with("parameter", .text(shown))
         }
         let names = route.parameters.map(\.rawValue)
         let path = "\(route.method.name) \(route.pattern)"
-        guard let suggestion = nearest(to: name, among: names) else {
+        guard let suggestion = closestMatch(to: name, among: names) else {
             let list = names.joined(separator: ", ")
             return Problem(.unknownParameter, "\(path) has no parameter \(shown); it accepts \(list)")
                 .with("parameter", .text(shown))
@@ -63,7 +63,7 @@ struct Parameters {
     /// The value of a parameter, if it was given.
     subscript(name: Parameter) -> [UInt8]? {
         // Iterate by index, because iterating over the elements would retain and release each value.
-        for place in given.indices where given[place].name == name { return given[place].value }
+        for index in values.indices where values[index].name == name { return values[index].value }
         return nil
     }
 
@@ -73,7 +73,7 @@ struct Parameters {
         switch String(decoding: value, as: UTF8.self) {
         case "", "true", "1": return true
         case "false", "0": return false
-        default: throw bad(name, value, "must be true, false or have no value")
+        default: throw invalid(name, value, "must be true, false or have no value")
         }
     }
 
@@ -81,18 +81,18 @@ struct Parameters {
     func text(_ name: Parameter) throws(Problem) -> String? {
         guard let value = self[name] else { return nil }
         guard let text = String(checked: value[...]) else {
-            throw bad(name, value, "must be UTF-8")
+            throw invalid(name, value, "must be UTF-8")
         }
         return text
     }
 
     /// Parses a parameter as an enum case.
     func choice<Choice: RawRepresentable>(
-        _ name: Parameter, of _: Choice.Type, words: String
+        _ name: Parameter, of _: Choice.Type, expected: String
     ) throws(Problem) -> Choice? where Choice.RawValue == String {
         guard let value = self[name] else { return nil }
         guard let choice = Choice(rawValue: String(decoding: value, as: UTF8.self)) else {
-            throw bad(name, value, "must be one of \(words)")
+            throw invalid(name, value, "must be one of \(expected)")
         }
         return choice
     }
@@ -104,7 +104,7 @@ struct Parameters {
             let bounds =
                 range.upperBound == .max
                 ? "of \(range.lowerBound) or more" : "from \(range.lowerBound) to \(range.upperBound)"
-            throw bad(name, value, "must be a whole number \(bounds)")
+            throw invalid(name, value, "must be a whole number \(bounds)")
         }
         return number
     }
@@ -115,29 +115,29 @@ struct Parameters {
     }
 
     /// Parses a duration and clamps it to the maximum.
-    func span(
-        _ name: Parameter, most: Instant.Span, orZero: Bool = true
-    ) throws(Problem) -> Instant.Span? {
+    func duration(
+        _ name: Parameter, maximum: Instant.TimeAmount, orZero: Bool = true
+    ) throws(Problem) -> Instant.TimeAmount? {
         guard let value = self[name] else { return nil }
-        guard let span = parseSpan(value), orZero || span > .zero else {
+        guard let duration = parseDuration(value), orZero || duration > .zero else {
             throw Problem(
                 .badDuration,
                 "\(name.rawValue) must be a duration such as 250ms, 30s, 5m or 1h, not "
                     + "'\(readable(value))'"
             ).with("parameter", .text(name.rawValue))
         }
-        return min(span, most)
+        return min(duration, maximum)
     }
 
     /// Parses a required integer. `what` describes it in the error message.
-    func demandedNumber(_ name: Parameter, _ what: String) throws(Problem) -> UInt64 {
+    func requiredNumber(_ name: Parameter, _ what: String) throws(Problem) -> UInt64 {
         guard let number = try number(name, in: 0...UInt64.max) else { throw missing(name, what) }
         return number
     }
 
     /// Parses the required `worker` parameter.
     func worker() throws(Problem) -> String {
-        guard let worker = try text(.worker), Store.Limits.isName(worker) else {
+        guard let worker = try text(.worker), Store.Limits.isValidName(worker) else {
             throw missing(.worker, "the worker's name, 1 to \(Store.Limits.nameBytes) bytes")
         }
         return worker
@@ -149,13 +149,13 @@ struct Parameters {
     }
 
     /// Returns the error for an invalid parameter value.
-    func bad(_ name: Parameter, _ value: [UInt8], _ reason: String) -> Problem {
+    func invalid(_ name: Parameter, _ value: [UInt8], _ reason: String) -> Problem {
         Problem(.badRequest, "\(name.rawValue) \(reason), not '\(readable(value))'")
             .with("parameter", .text(name.rawValue))
     }
 
     /// Rejects `names` unless `needed` is also present.
-    func demand(_ needed: Parameter, for names: Parameter...) throws(Problem) {
+    func require(_ needed: Parameter, for names: Parameter...) throws(Problem) {
         guard self[needed] == nil else { return }
         for name in names where self[name] != nil {
             throw Problem(.badRequest, "\(name.rawValue) can only be used with \(needed.rawValue)")
@@ -164,7 +164,7 @@ struct Parameters {
     }
 
     /// Rejects `names` if `other` is present.
-    func refuse(_ names: Parameter..., with other: Parameter) throws(Problem) {
+    func reject(_ names: Parameter..., with other: Parameter) throws(Problem) {
         guard self[other] != nil else { return }
         for name in names where self[name] != nil {
             throw Problem(.badRequest, "\(name.rawValue) and \(other.rawValue) are mutually exclusive")

@@ -10,7 +10,7 @@ public import WatchProtocol
 /// The work that the node must do for a request.
 public enum Plan: Sendable {
     /// The response is ready. The node passes it through ``HTTPAPI/complete(_:context:)`` and sends it.
-    case answer(HTTP.Response)
+    case response(HTTP.Response)
     /// Commit and apply a command, then render its outcome.
     case write(WritePlan)
     /// Commit several commands in order, then render all outcomes.
@@ -40,7 +40,7 @@ public enum Plan: Sendable {
     /// Hash a password or generate a token, then commit and apply the write.
     case secret(SecretPlan)
     /// The body is not parsed yet: authenticate the client, then plan again.
-    case deferred(RoutePlace)
+    case deferred(RouteIndex)
 }
 
 /// The client's response preferences and the request's origin.
@@ -67,7 +67,7 @@ public struct RequestTraits: Sendable, Equatable {
         public static let events = Flags(rawValue: 64)
         /// `Sec-Fetch-Dest: empty`: a script sent the request, so the browser should not prompt for a
         /// password.
-        public static let isByScript = Flags(rawValue: 128)
+        public static let isFromScript = Flags(rawValue: 128)
     }
 
     /// The response preferences.
@@ -103,7 +103,7 @@ public struct WritePlan: Sendable {
     }
 
     /// Selects how the outcome is rendered.
-    enum Form: Sendable {
+    enum ResponseKind: Sendable {
         case put(key: [UInt8])
         case delete(key: [UInt8])
         case deleteRange
@@ -113,11 +113,11 @@ public struct WritePlan: Sendable {
         case lease
         case compaction
         case request([UInt8])
-        indirect case act(ActionForm)
-        case seat(SeatName)
+        indirect case act(ActionRenderer)
+        case lock(LockID)
         case announcement
-        indirect case task(TaskForm)
-        indirect case job(JobForm)
+        indirect case task(TaskRequestInfo)
+        indirect case job(JobRequestInfo)
         case participant
         /// Includes the recipients' names as the client wrote them. Boxed so that other writes stay small.
         indirect case message(MessagePlan, [String])
@@ -134,20 +134,20 @@ public struct WritePlan: Sendable {
     /// The change to make.
     public var change: Change
     /// How long the client waits for the outcome.
-    public var timeout: Instant.Span
+    public var timeout: Instant.TimeAmount
     /// How to handle the write if another node is the leader.
     public var routing: Routing
     /// The client's response preferences.
     public var traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public var target: [UInt8]
-    var form: Form
+    var responseKind: ResponseKind
     /// Where the condition came from, for the detail of a 412.
     let condition: Condition?
     /// If set, the granted lease is kept alive while the client stays connected.
     public var hold: HoldPlan?
     /// The idempotency key, if any.
-    public let once: OnceKey?
+    public let idempotencyKey: IdempotencyKey?
     /// The fencing tokens that must be current.
     let fences: [Fence]
 
@@ -169,13 +169,13 @@ public struct WritePlan: Sendable {
 }
 
 /// The consistency requirements of a read.
-public struct Freshness: Sendable, Equatable {
+public struct ReadConsistency: Sendable, Equatable {
     /// A read's consistency level.
     public enum Level: Sendable, Equatable {
         /// The read sees every write that completed before the request began.
         case linearizable
         /// The read sees a past state, no older than `maxLag` if that is set.
-        case stale(maxLag: Instant.Span?, orLinearizable: Bool)
+        case stale(maxLag: Instant.TimeAmount?, orLinearizable: Bool)
     }
 
     /// The consistency level.
@@ -183,10 +183,10 @@ public struct Freshness: Sendable, Equatable {
     /// Wait until the node has applied at least this revision.
     public var minRevision: Revision?
     /// The timeout for meeting these requirements.
-    public var timeout: Instant.Span
+    public var timeout: Instant.TimeAmount
 
     /// Creates the requirements.
-    public init(level: Level, minRevision: Revision? = nil, timeout: Instant.Span) {
+    public init(level: Level, minRevision: Revision? = nil, timeout: Instant.TimeAmount) {
         self.level = level
         self.minRevision = minRevision
         self.timeout = timeout
@@ -210,17 +210,17 @@ public struct ReadPlan: Sendable {
         /// Leases.
         case leases(LeaseQuery)
         /// The changes between two revisions.
-        case difference(DifferenceQuery)
+        case difference(DiffQuery)
         /// The history retention settings.
         case compaction
         /// Locks, elections or semaphores.
-        case seats(SeatQuery)
+        case locks(LockQuery)
         /// A stream of a lock's or election's state.
-        case seatWatch(SeatWatch)
+        case lockWatch(LockWatch)
         /// The outcome of an earlier request, with its ID as the client wrote it.
-        case request(RequestName, shown: [UInt8])
+        case request(RequestReference, displayID: [UInt8])
         /// A query that carries its own rendering closure.
-        case question(Question)
+        case query(ReadQuery)
         /// Tasks, workers or schedules.
         case tasks(TaskQuery)
         /// Jobs.
@@ -231,9 +231,9 @@ public struct ReadPlan: Sendable {
         /// Whether the response includes a timer's remaining time.
         public var showsTimers: Bool {
             switch self {
-            case .leases, .seats, .range: true
-            case .key, .history, .transaction, .request, .question, .tasks, .jobs, .participants, .watch,
-                .seatWatch, .difference, .compaction:
+            case .leases, .locks, .range: true
+            case .key, .history, .transaction, .request, .query, .tasks, .jobs, .participants, .watch,
+                .lockWatch, .difference, .compaction:
                 false
             }
         }
@@ -242,22 +242,22 @@ public struct ReadPlan: Sendable {
     /// The data to read.
     public var target: Target
     /// The consistency requirements.
-    public var freshness: Freshness
+    public var freshness: ReadConsistency
     /// The long-poll timeout; nil if the read does not wait.
-    public var wait: Instant.Span?
+    public var wait: Instant.TimeAmount?
     /// The client's response preferences.
     public var traits: RequestTraits
     /// The time to read at, instead of a revision.
     var at: WallTime?
 
     /// Whether the read needs the history as well as the current state.
-    public var looksBack: Bool {
+    public var needsHistory: Bool {
         if at != nil { return true }
         return switch target {
         case .key(let query): query.revision != nil || query.after != nil
         case .range(let query): query.revision != nil || query.after != nil
         case .history, .difference, .compaction: true
-        case .transaction, .watch, .leases, .seats, .seatWatch, .request, .question, .tasks, .jobs,
+        case .transaction, .watch, .leases, .locks, .lockWatch, .request, .query, .tasks, .jobs,
             .participants:
             false
         }
@@ -270,9 +270,9 @@ public struct ReadPlan: Sendable {
             switch target {
             case .key(let query): query.after
             case .range(let query): query.after
-            case .watch(let query): query.seen
-            case .history, .transaction, .leases, .difference, .compaction, .seats, .seatWatch, .request,
-                .question, .tasks, .jobs, .participants:
+            case .watch(let query): query.lastSeenRevision
+            case .history, .transaction, .leases, .difference, .compaction, .locks, .lockWatch, .request,
+                .query, .tasks, .jobs, .participants:
                 nil
             }
         return max(seen ?? .zero, freshness.minRevision ?? .zero)
@@ -341,7 +341,7 @@ public struct LocalPlan: Sendable {
         /// The state of the named node, or of this one.
         case state(node: String?)
         /// The node's clocks. Some queries advance them.
-        case clock(ClockQuestion)
+        case clock(ClockQuery)
         /// The node's gossip membership view and counters.
         case gossip
         /// The failure detector's diagnosis of each peer.
@@ -361,7 +361,7 @@ public struct LocalPlan: Sendable {
         /// Log entries, starting at an index.
         case raftLog(from: LogIndex?, limit: Int)
         /// The latest role changes. With `wait`, the response waits for the next one.
-        case transitions(limit: Int, wait: Instant.Span?)
+        case transitions(limit: Int, wait: Instant.TimeAmount?)
         /// One of the probes.
         case probe(ProbeQuery)
         /// The health summary in etcd's format, or the full document.
@@ -375,7 +375,7 @@ public struct LocalPlan: Sendable {
         /// A participant's published state, now or at the given time.
         case participantState(String, at: HybridTime?)
         /// Publishes a participant's state, as JSON.
-        case showState(String, [UInt8])
+        case publishState(String, [UInt8])
         /// Performs a participant's step.
         case step(ParticipantStep)
         /// A consistent global snapshot of all participants' states and in-flight messages.
@@ -388,7 +388,7 @@ public struct LocalPlan: Sendable {
     public var view: View
     /// The consistency requirements. The default is stale, so that a node without a quorum can still be
     /// inspected.
-    public var freshness: Freshness
+    public var freshness: ReadConsistency
     /// The client's response preferences.
     public var traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
@@ -396,7 +396,7 @@ public struct LocalPlan: Sendable {
 }
 
 /// An operation on the node's clocks.
-public enum ClockQuestion: Sendable, Equatable {
+public enum ClockQuery: Sendable, Equatable {
     /// Read all clocks.
     case read
     /// Read the wall clock, optionally with its uncertainty interval.
@@ -428,13 +428,13 @@ public struct InboxQuery: Sendable, Equatable {
     /// The inbox's owner.
     public let participant: String
     /// How long to wait for the first message; nil if the read does not wait.
-    public var wait: Instant.Span?
+    public var wait: Instant.TimeAmount?
     /// The maximum number of messages.
     public var max: Int
     /// If set, only this channel's messages are returned.
     public var channel: String?
     /// Whether the returned messages are also removed from the inbox.
-    public var takes: Bool
+    public var consumes: Bool
     /// If set, new messages are streamed as they arrive.
     public var stream: InboxStream?
 }
@@ -444,7 +444,7 @@ public struct InboxStream: Sendable, Equatable {
     /// The stream format.
     public let format: WatchFormat
     /// The stream ends after this many messages or this much time.
-    public let most: Int?, wait: Instant.Span?
+    public let maxItems: Int?, wait: Instant.TimeAmount?
 }
 
 /// A leadership transfer.
@@ -452,7 +452,7 @@ public struct TransferPlan: Sendable {
     /// The name of the transferee; nil selects the most up-to-date member.
     public let to: String?
     /// How long to wait until the new leader has committed.
-    public let wait: Instant.Span
+    public let wait: Instant.TimeAmount
     /// How to handle the request if another node is the leader.
     public let routing: Routing
     /// The client's response preferences.

@@ -5,12 +5,12 @@ extension Plan {
     /// Whether executing the plan changes anything, regardless of the request's method.
     package var hasSideEffects: Bool {
         switch self {
-        case .answer, .read, .messageRecord, .transitions, .audit: false
+        case .response, .read, .messageRecord, .transitions, .audit: false
         case .write, .importLines, .transfer, .message, .messages, .broadcast, .secret, .deferred: true
         case .local(let plan): plan.view.hasSideEffects
         case .fault(let plan): plan.action != .list
         case .events(let plan):
-            switch plan.question {
+            switch plan.action {
             case .publish: true
             case .list, .follow, .show: false
             }
@@ -20,7 +20,7 @@ extension Plan {
     /// Whether the plan only reports on the node and its peers: it changes and reveals no client data.
     package var isNodeStatus: Bool {
         switch self {
-        case .answer: true
+        case .response: true
         case .local(let plan): plan.view.isNodeStatus
         case .fault(let plan): plan.action == .list
         case .read, .messageRecord, .transitions, .audit, .write, .importLines, .transfer, .message,
@@ -38,9 +38,9 @@ extension LocalPlan.View {
             .clock(.skew), .backup(.list), .backup(.fetch(.some, _)):
             false
         // Even without `ack=auto`, reading an inbox counts as a delivery attempt.
-        case .inbox, .acknowledge, .showState, .step, .snapshot, .clock(.tick), .clock(.observe): true
+        case .inbox, .acknowledge, .publishState, .step, .snapshot, .clock(.tick), .clock(.observe): true
         // These write a checkpoint, or make every node hash its state.
-        case .backup(.make), .backup(.fetch(.none, _)), .verify: true
+        case .backup(.create), .backup(.fetch(.none, _)), .verify: true
         }
     }
 
@@ -49,7 +49,7 @@ extension LocalPlan.View {
         case .state, .gossip, .detector, .doctor, .verify, .cluster, .members, .member, .leader, .raft,
             .transitions, .probe, .health, .metrics, .clock(.read), .clock(.now), .clock(.skew):
             true
-        case .raftLog, .participantState, .backup, .inbox, .acknowledge, .showState, .step, .snapshot,
+        case .raftLog, .participantState, .backup, .inbox, .acknowledge, .publishState, .step, .snapshot,
             .clock(.tick), .clock(.observe):
             false
         }

@@ -4,16 +4,16 @@ import HTTP
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Returns a write's fences from both the `Parley-Fence` header and the `fence` parameter.
-    func fences(_ asked: Asked) throws(Problem) -> [Fence] {
-        let isHeaded = asked.request.field("parley-fence") != nil
-        guard isHeaded || asked.parameters[.fence] != nil else { return [] }
+    func fences(_ request: RequestContext) throws(Problem) -> [Fence] {
+        let hasHeader = request.http.field("parley-fence") != nil
+        guard hasHeader || request.parameters[.fence] != nil else { return [] }
         var fences: [Fence] = []
-        for line in isHeaded ? asked.request.fields(named: "parley-fence") : [] {
+        for line in hasHeader ? request.http.fields(named: "parley-fence") : [] {
             fences += try Self.fences(line, separator: "=", source: ("header", "Parley-Fence"))
         }
-        if let list = asked.parameters[.fence] {
+        if let list = request.parameters[.fence] {
             fences += try Self.fences(list[...], separator: ":", source: ("parameter", "fence"))
         }
         guard fences.count <= Store.Limits.fenceCount else {
@@ -25,12 +25,12 @@ extension NativeAPI {
     }
 
     /// Rejects fences on a request that writes nothing, where they would have no effect.
-    func refuseFences(_ asked: Asked, _ reason: String) throws(Problem) {
-        if asked.request.field("parley-fence") != nil {
+    func rejectFences(_ request: RequestContext, _ reason: String) throws(Problem) {
+        if request.http.field("parley-fence") != nil {
             throw Problem(.badRequest, "\(reason) does not support Parley-Fence")
                 .with("header", .text("Parley-Fence"))
         }
-        if asked.parameters[.fence] != nil {
+        if request.parameters[.fence] != nil {
             throw Problem(.badRequest, "\(reason) does not support fence").with("parameter", .text("fence"))
         }
     }
@@ -62,9 +62,9 @@ extension NativeAPI {
         let state = current.map { "its holder has token \($0)" } ?? "it has no holder"
         let problem = Problem(
             .fenceStale,
-            "\(fence.seat.kind) '\(fence.seat.name)' is not held with token \(fence.token): \(state)"
+            "\(fence.lock.kind) '\(fence.lock.name)' is not held with token \(fence.token): \(state)"
         )
-        .with("kind", .text("\(fence.seat.kind)")).with("name", .text(fence.seat.name))
+        .with("kind", .text("\(fence.lock.kind)")).with("name", .text(fence.lock.name))
         .with("token", .number(fence.token))
         return current.map { problem.with("current_token", .number($0)) } ?? problem
     }
@@ -80,7 +80,7 @@ extension Fence {
             token > 0
         else { return nil }
         var name = text[..<middle]
-        var kind = SeatKind.lock
+        var kind = LockKind.lock
         if let slash = name.firstIndex(of: UInt8(ascii: "/")) {
             switch String(decoding: name[..<slash], as: UTF8.self) {
             case "locks": kind = .lock
@@ -90,9 +90,9 @@ extension Fence {
             }
             name = name[(slash + 1)...]
         }
-        guard !name.contains(UInt8(ascii: "/")), let bytes = Percent.decode(name),
-            let decoded = String(validating: bytes, as: UTF8.self), Store.Limits.isName(decoded)
+        guard !name.contains(UInt8(ascii: "/")), let bytes = PercentEncoding.decode(name),
+            let decoded = String(validating: bytes, as: UTF8.self), Store.Limits.isValidName(decoded)
         else { return nil }
-        self.init(SeatName(kind, decoded), token: token)
+        self.init(LockID(kind, decoded), token: token)
     }
 }

@@ -5,13 +5,13 @@ public import HTTP
 package import Store
 
 /// An index into the route table.
-public struct RoutePlace: Hashable, Sendable {
+public struct RouteIndex: Hashable, Sendable {
     let number: Int
     /// The route at this index.
     public var entry: RouteEntry { RouteEntry.all[number] }
 
     /// All indexes, in order.
-    public static var all: [RoutePlace] { RouteEntry.all.indices.map { RoutePlace(number: $0) } }
+    public static var all: [RouteIndex] { RouteEntry.all.indices.map { RouteIndex(number: $0) } }
 }
 
 /// Identifies a route that has no planner closure. The raw value is its index in the table.
@@ -55,50 +55,50 @@ public struct RouteEntry: Sendable {
     /// the rest.
     public let pattern: String
     /// The authorization that the route requires when authentication is enabled.
-    public let demand: Demand
+    public let authorization: RouteAuthorization
     /// The accepted query parameters; all others are rejected.
     public let parameters: [Parameter]
     /// Whether the pattern has a capture. No pattern has more than two.
     let hasCapture: Bool
     /// Whether the route is exempt from rate limits.
-    public let isUrgent: Bool
+    public let isRateLimitExempt: Bool
     /// Whether the route only renews something that the client already holds.
-    let renews: Bool
+    let isRenewal: Bool
     /// The route's ID, if it has no `planner`.
     let id: RouteID?
-    let planning: Planning?
+    let planner: Planner?
     /// The type that the query is parsed into, if any. Its fields give the OpenAPI parameter schemas.
-    package var queryType: (any Fielded.Type)?
+    package var queryType: (any FieldCodable.Type)?
 
     init(
-        _ name: String, _ method: HTTP.Method, _ pattern: String, _ demand: Demand,
-        _ parameters: [Parameter], id: RouteID? = nil, planning: Planning? = nil
+        _ name: String, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
+        _ parameters: [Parameter], id: RouteID? = nil, planner: Planner? = nil
     ) {
-        (self.name, self.method, self.pattern, self.id, self.planning) = (name, method, pattern, id, planning)
-        self.demand = demand
+        (self.name, self.method, self.pattern, self.id, self.planner) = (name, method, pattern, id, planner)
+        self.authorization = authorization
         self.parameters = parameters + Parameter.presentation
         hasCapture = pattern.contains("{")
-        isUrgent = Self.isUrgent(method, pattern, demand)
+        isRateLimitExempt = Self.isExemptFromRateLimits(method, pattern, authorization)
         let renewals = ["renew", "heartbeat", "extend", "sync", "hold"]
-        renews = renewals.contains { pattern.hasSuffix("}/\($0)") }
+        isRenewal = renewals.contains { pattern.hasSuffix("}/\($0)") }
     }
 }
 
 extension RouteID {
-    var place: RoutePlace { RoutePlace(number: Int(rawValue)) }
+    var index: RouteIndex { RouteIndex(number: Int(rawValue)) }
 }
 
 extension RouteEntry {
     private static func route(
-        _ id: RouteID, _ method: HTTP.Method, _ pattern: String, _ demand: Demand,
+        _ id: RouteID, _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization,
         _ parameters: [Parameter] = []
-    ) -> RouteEntry { RouteEntry("\(id)", method, pattern, demand, parameters, id: id) }
+    ) -> RouteEntry { RouteEntry("\(id)", method, pattern, authorization, parameters, id: id) }
 
     /// The whole table. Entries with a ``RouteID`` come first, in the order of its cases.
     public static let all: [RouteEntry] =
-        keyValue + watching + leases + tasks + jobs + participants + seats
+        keyValue + watching + leases + tasks + jobs + participants + locks
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
-        + access + page + monitoring + verification
+        + access + webUI + monitoring + verification
 
     private static let keyValue: [RouteEntry] = [
         route(
@@ -121,7 +121,7 @@ extension RouteEntry {
         route(.deleteKeys, .delete, "/kv", .write(.kv, .some), Parameter.range + [.all] + Parameter.fenced),
         route(.compact, .post, "/compact", .admin(.cluster), [.revision, .keep] + Parameter.routing),
         route(
-            .transact, .post, "/txn", .identity,
+            .transact, .post, "/txn", .authenticated,
             [.dryRun, .consistency, .maxLag, .or, .minRevision] + Parameter.fenced),
         route(
             .compareKeys, .get, "/diff", .read(.kv, .some),
@@ -145,8 +145,8 @@ extension RouteEntry {
         route(
             .holdLease, .get, "/leases/{id}/hold", .of(RenewLease.self, .some),
             [.onDisconnect] + Parameter.routing),
-        route(.getRequest, .get, "/requests/{id}", .identity, Parameter.freshness),
-        route(.cancelRequest, .post, "/requests/{id}/cancel", .identity, Parameter.routing),
+        route(.getRequest, .get, "/requests/{id}", .authenticated, Parameter.freshness),
+        route(.cancelRequest, .post, "/requests/{id}/cancel", .authenticated, Parameter.routing),
     ]
 
     private static let tasks: [RouteEntry] = [
@@ -241,7 +241,7 @@ extension RouteEntry {
         route(.watchMany, .post, "/watch", .watch(.kv, .some), Parameter.watching + Parameter.freshness),
     ]
 
-    private static let seats: [RouteEntry] = [
+    private static let locks: [RouteEntry] = [
         route(
             .listLocks, .get, "/locks", .read(.locks, .prefix),
             Parameter.freshness + [.prefix, .limit, .cursor]),
@@ -307,7 +307,7 @@ extension RouteEntry {
             Parameter.freshness + [.node, .watch, .after, .max, .wait]),
         route(.sendMessage, .post, "/messages", .write(.participants, .recipients), Parameter.sending),
         route(.sendMessageTo, .post, "/messages/{name}", .write(.participants), Parameter.sending),
-        route(.showMessage, .get, "/messages/{name}", .identity),
+        route(.showMessage, .get, "/messages/{name}", .authenticated),
         route(
             .broadcast, .post, "/broadcast", .write(.participants),
             [.abstraction, .channel, .from] + Parameter.routing),
@@ -323,8 +323,8 @@ extension RouteEntry {
         route(
             .listEvents, .get, "/events", .watch(.events, .parameter(.topic)), [.topic, .after, .max, .wait]),
         route(.showEvent, .get, "/events/{name}", .read(.events, .some)),
-        route(.specifications, .get, "/spec", .nothing),
-        route(.specification, .get, "/spec/{algorithm}", .nothing),
+        route(.specifications, .get, "/spec", .anonymous),
+        route(.specification, .get, "/spec/{algorithm}", .anonymous),
         route(
             .transitions, .get, "/transitions", .read(.cluster), [.algorithm, .subject, .after, .max, .wait]),
         route(.gossip, .get, "/gossip", .read(.cluster)),
@@ -334,7 +334,7 @@ extension RouteEntry {
         route(.clockSkew, .get, "/clock/skew", .read(.cluster)),
         route(.tickClock, .post, "/clock/tick", .write(.cluster), [.timeout]),
         route(.observeClock, .post, "/clock/observe", .write(.cluster), [.timeout]),
-        route(.compareClocks, .post, "/clock/compare", .identity, [.timeout]),
+        route(.compareClocks, .post, "/clock/compare", .authenticated, [.timeout]),
         route(.listFaults, .get, "/faults", .read(.cluster)),
         route(.setLinkFault, .put, "/faults/links/{from}/{to}", .admin(.cluster), [.ttl, .timeout]),
         route(.partition, .post, "/faults/partition", .admin(.cluster), [.ttl, .timeout]),
@@ -357,24 +357,24 @@ extension RouteEntry {
     ]
 
     private static let probes: [RouteEntry] = [
-        route(.livez, .get, "/livez", .nothing, [.verbose, .exclude]),
-        route(.livezCheck, .get, "/livez/{check}", .nothing),
-        route(.readyz, .get, "/readyz", .nothing, [.verbose, .exclude]),
-        route(.readyzCheck, .get, "/readyz/{check}", .nothing),
-        route(.startupz, .get, "/startupz", .nothing, [.verbose, .exclude]),
-        route(.startupzCheck, .get, "/startupz/{check}", .nothing),
-        route(.health, .get, "/health", .nothing, [.full]),
-        route(.metrics, .get, "/metrics", .nothing),
+        route(.livez, .get, "/livez", .anonymous, [.verbose, .exclude]),
+        route(.livezCheck, .get, "/livez/{check}", .anonymous),
+        route(.readyz, .get, "/readyz", .anonymous, [.verbose, .exclude]),
+        route(.readyzCheck, .get, "/readyz/{check}", .anonymous),
+        route(.startupz, .get, "/startupz", .anonymous, [.verbose, .exclude]),
+        route(.startupzCheck, .get, "/startupz/{check}", .anonymous),
+        route(.health, .get, "/health", .anonymous, [.full]),
+        route(.metrics, .get, "/metrics", .anonymous),
     ]
 
     private static let meta: [RouteEntry] = [
-        route(.root, .get, "/", .nothing),
-        route(.help, .get, "/help", .nothing),
-        route(.helpTopic, .get, "/help/{topic}", .nothing),
-        route(.problems, .get, "/problems", .nothing),
-        route(.problem, .get, "/problems/{code}", .nothing),
-        route(.openAPI, .get, "/openapi.json", .nothing),
-        route(.version, .get, "/version", .nothing),
-        route(.info, .get, "/info", .identity),
+        route(.root, .get, "/", .anonymous),
+        route(.help, .get, "/help", .anonymous),
+        route(.helpTopic, .get, "/help/{topic}", .anonymous),
+        route(.problems, .get, "/problems", .anonymous),
+        route(.problem, .get, "/problems/{code}", .anonymous),
+        route(.openAPI, .get, "/openapi.json", .anonymous),
+        route(.version, .get, "/version", .anonymous),
+        route(.info, .get, "/info", .authenticated),
     ]
 }

@@ -3,25 +3,26 @@
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Parses a read's consistency requirements.
     func freshness(
-        _ parameters: Parameters, unlessSaid level: Freshness.Level = .linearizable
-    ) throws(Problem) -> Freshness {
-        enum Word: String { case linearizable, stale }
-        let word = try parameters.choice(.consistency, of: Word.self, words: "linearizable or stale")
-        enum Otherwise: String { case linearizable }
-        let otherwise = try parameters.choice(.or, of: Otherwise.self, words: "linearizable")
-        try parameters.demand(.maxLag, for: .or)
-        let lag = try parameters.span(.maxLag, most: Instant.Span(nanoseconds: .max))
-        if word == .linearizable && lag != nil {
+        _ parameters: Parameters, defaultLevel level: ReadConsistency.Level = .linearizable
+    ) throws(Problem) -> ReadConsistency {
+        enum Consistency: String { case linearizable, stale }
+        let consistency = try parameters.choice(
+            .consistency, of: Consistency.self, expected: "linearizable or stale")
+        enum Fallback: String { case linearizable }
+        let fallback = try parameters.choice(.or, of: Fallback.self, expected: "linearizable")
+        try parameters.require(.maxLag, for: .or)
+        let lag = try parameters.duration(.maxLag, maximum: Instant.TimeAmount(nanoseconds: .max))
+        if consistency == .linearizable && lag != nil {
             throw Problem(.badRequest, "max_lag is only for stale reads; linearizable reads have no lag")
         }
-        let isStale = word == .stale || lag != nil
-        return Freshness(
+        let isStale = consistency == .stale || lag != nil
+        return ReadConsistency(
             level: isStale
-                ? .stale(maxLag: lag, orLinearizable: otherwise != nil)
-                : word == .linearizable ? .linearizable : level,
+                ? .stale(maxLag: lag, orLinearizable: fallback != nil)
+                : consistency == .linearizable ? .linearizable : level,
             minRevision: try parameters.revision(.minRevision, orZero: true),
             timeout: try timeout(parameters))
     }
@@ -32,22 +33,22 @@ extension NativeAPI {
     }
 
     /// Parses `cursor` and returns the name after which the page starts.
-    func place(_ parameters: Parameters, in list: UInt64) throws(Problem) -> String? {
+    func cursorName(_ parameters: Parameters, in list: UInt64) throws(Problem) -> String? {
         guard let cursor = parameters[.cursor] else { return nil }
-        guard case .key(let last)? = CursorPosition(cursor, of: list)?.place else {
-            throw parameters.bad(.cursor, cursor, "must be the 'next' value from the same list")
+        guard case .key(let last)? = CursorPosition(cursor, of: list)?.anchor else {
+            throw parameters.invalid(.cursor, cursor, "must be the 'next' value from the same list")
         }
         return String(decoding: last, as: UTF8.self)
     }
 
-    func timeout(_ parameters: Parameters) throws(Problem) -> Instant.Span {
-        try parameters.span(.timeout, most: settings.limits.maximumTimeout, orZero: false)
+    func timeout(_ parameters: Parameters) throws(Problem) -> Instant.TimeAmount {
+        try parameters.duration(.timeout, maximum: settings.limits.maximumTimeout, orZero: false)
             ?? settings.limits.timeout
     }
 
     func routing(_ parameters: Parameters) throws(Problem) -> Routing {
         enum Forwarding: String { case never, always }
-        let forwarding = try parameters.choice(.forward, of: Forwarding.self, words: "never or always")
+        let forwarding = try parameters.choice(.forward, of: Forwarding.self, expected: "never or always")
         let redirects = try parameters.flag(.redirect)
         if redirects && forwarding != nil {
             throw Problem(.badRequest, "redirect and forward are mutually exclusive")
@@ -61,37 +62,37 @@ extension NativeAPI {
     }
 
     /// Parses `wait`, rejecting values above the maximum.
-    func wait(_ parameters: Parameters) throws(Problem) -> Instant.Span? {
+    func wait(_ parameters: Parameters) throws(Problem) -> Instant.TimeAmount? {
         guard let value = parameters[.wait] else { return nil }
-        let most = settings.limits.maximumWait
-        guard let span = parseSpan(value), span <= most else {
+        let maximum = settings.limits.maximumWait
+        guard let duration = parseDuration(value), duration <= maximum else {
             throw Problem(
                 .badDuration,
-                "wait must be from 0s to \(most.milliseconds / 1000)s, not '\(readable(value))'"
+                "wait must be from 0s to \(maximum.milliseconds / 1000)s, not '\(readable(value))'"
             ).with("parameter", .text("wait"))
         }
-        return span
+        return duration
     }
 
     /// Returns the `wait` parameter, or else `Prefer: wait` clamped to the maximum.
-    func patience(_ parameters: Parameters) throws(Problem) -> Instant.Span? {
+    func waitOrPreferredWait(_ parameters: Parameters) throws(Problem) -> Instant.TimeAmount? {
         try wait(parameters) ?? parameters.preferredWait.map { min($0, settings.limits.maximumWait) }
     }
 
     /// Parses a duration into milliseconds. A value out of range is rejected rather than clamped.
     func milliseconds(
-        _ name: Parameter, _ parameters: Parameters, from least: Int64,
-        to most: Int64 = Store.Limits.queueMilliseconds
+        _ name: Parameter, _ parameters: Parameters, from minimum: Int64,
+        to maximum: Int64 = Store.Limits.queueMilliseconds
     ) throws(Problem) -> Int64? {
         guard let value = parameters[name] else { return nil }
-        guard let span = parseSpan(value), least...most ~= span.milliseconds else {
-            let shortest = least < 1_000 ? "\(least)ms" : "\(least / 1_000)s"
+        guard let duration = parseDuration(value), minimum...maximum ~= duration.milliseconds else {
+            let shortest = minimum < 1_000 ? "\(minimum)ms" : "\(minimum / 1_000)s"
             throw Problem(
                 .badDuration,
-                "\(name.rawValue) must be from \(shortest) to \(most / 3_600_000)h, not "
+                "\(name.rawValue) must be from \(shortest) to \(maximum / 3_600_000)h, not "
                     + "'\(readable(value))'"
             ).with("parameter", .text(name.rawValue))
         }
-        return span.milliseconds
+        return duration.milliseconds
     }
 }

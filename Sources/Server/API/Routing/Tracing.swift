@@ -4,7 +4,7 @@
 public import HTTP
 public import Primitives
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Returns the request's trace context; nil if it is absent or invalid.
     ///
     /// `tracestate` lines are joined and propagated unchanged, or dropped if they exceed the length that the

@@ -11,7 +11,7 @@ enum NewTasks {
     case many(TaskBatch, [String?])
 
     init(_ json: [UInt8]) throws(Problem) {
-        var (alone, isAlone) = (TaskReader(.alone), false)
+        var (single, hasSingleTaskFields) = (TaskReader(.single), false)
         var list: [TaskReader]?
         do {
             var reader = try JSONReader(json)
@@ -20,20 +20,20 @@ enum NewTasks {
                 if name == "tasks" {
                     list = try Self.list(&reader)
                 } else {
-                    isAlone = true
-                    try alone.read(name, &reader)
+                    hasSingleTaskFields = true
+                    try single.read(name, &reader)
                 }
             }
             try reader.finish()
         } catch { throw Problem(reading: error) }
         guard let list else {
-            self = .one(try alone.finish())
+            self = .one(try single.finish())
             return
         }
-        guard !isAlone else {
+        guard !hasSingleTaskFields else {
             throw Problem.invalid("tasks", "cannot be combined with the fields of a single task")
         }
-        self = try Self.together(list)
+        self = try Self.makeBatch(list)
     }
 
     private static func list(_ reader: inout JSONReader) throws -> [TaskReader] {
@@ -52,37 +52,37 @@ enum NewTasks {
     }
 
     /// Builds a batch, resolving dependency names to indexes.
-    private static func together(_ list: [TaskReader]) throws(Problem) -> NewTasks {
-        var places: [String: Int] = [:]
-        for (place, task) in list.enumerated() {
+    private static func makeBatch(_ list: [TaskReader]) throws(Problem) -> NewTasks {
+        var indexByName: [String: Int] = [:]
+        for (index, task) in list.enumerated() {
             guard let name = task.name else { continue }
-            if let other = places.updateValue(place, forKey: name) {
+            if let other = indexByName.updateValue(index, forKey: name) {
                 throw Problem.invalid(
-                    "tasks[\(place)].name", "'\(name)' is already used by tasks[\(other)]"
+                    "tasks[\(index)].name", "'\(name)' is already used by tasks[\(other)]"
                 )
             }
         }
         var items: [TaskBatch.Item] = []
-        for (place, task) in list.enumerated() {
+        for (index, task) in list.enumerated() {
             var after: Set<Int> = []
             for name in task.afterNames {
-                guard let other = places[name] else {
+                guard let other = indexByName[name] else {
                     throw Problem.invalid(
-                        "tasks[\(place)].after",
+                        "tasks[\(index)].after",
                         "names '\(name)', which is neither the name of a task in the list nor an id")
                 }
                 after.insert(other)
             }
             items.append(TaskBatch.Item(try task.finish(), after: after.sorted()))
         }
-        do throws(TaskBatch.Circle) {
+        do throws(TaskBatch.DependencyCycle) {
             return .many(try TaskBatch(items), list.map(\.name))
         } catch { throw problem(error, list) }
     }
 
     /// Every task in a cycle is referenced by name, so it has one.
-    private static func problem(_ circle: TaskBatch.Circle, _ list: [TaskReader]) -> Problem {
-        let names = circle.places.compactMap { list[$0].name }
+    private static func problem(_ cycle: TaskBatch.DependencyCycle, _ list: [TaskReader]) -> Problem {
+        let names = cycle.indices.compactMap { list[$0].name }
         var json = JSONWriter()
         json.beginArray()
         for name in names { json.string(name) }
@@ -96,8 +96,8 @@ enum NewTasks {
 /// Parses a new task.
 struct TaskReader {
     /// The context of the task, which determines its allowed fields.
-    enum Place {
-        case alone
+    enum Context {
+        case single
         /// At this index in a batch.
         case listed(Int)
         case scheduled
@@ -105,7 +105,7 @@ struct TaskReader {
         var names: [String] {
             let names = ["kind", "payload", "labels", "priority", "delay_ms", "max_attempts", "timeout_ms"]
             return switch self {
-            case .alone: names + ["run_at", "after", "dedupe"]
+            case .single: names + ["run_at", "after", "dedupe"]
             case .listed: names + ["run_at", "after", "dedupe", "name"]
             case .scheduled: names
             }
@@ -114,21 +114,21 @@ struct TaskReader {
         /// The prefix of field names in error messages.
         var path: String {
             switch self {
-            case .alone: ""
-            case .listed(let place): "tasks[\(place)]."
+            case .single: ""
+            case .listed(let context): "tasks[\(context)]."
             case .scheduled: "task."
             }
         }
     }
 
-    private let place: Place
+    private let context: Context
     private var task = NewTask(kind: "", payload: Array("null".utf8))
     /// The client's name for the task.
     private(set) var name: String?
     /// The client's names for the task's dependencies.
     private(set) var afterNames: [String] = []
 
-    init(_ place: Place) { self.place = place }
+    init(_ context: Context) { self.context = context }
 
     /// Returns the task, or throws if a required field is missing.
     func finish() throws(Problem) -> NewTask {
@@ -142,13 +142,15 @@ struct TaskReader {
     }
 
     mutating func read(_ name: String, _ reader: inout JSONReader) throws {
-        guard place.names.contains(name) else {
-            throw Problem.unknownMember(name, under: place.path, among: place.names)
+        guard context.names.contains(name) else {
+            throw Problem.unknownMember(name, under: context.path, among: context.names)
         }
-        let most = Store.Limits.queueMilliseconds
-        func number(from least: Int64, to most: Int64) throws -> Int64 {
+        let maximum = Store.Limits.queueMilliseconds
+        func number(from minimum: Int64, to maximum: Int64) throws -> Int64 {
             let number = try reader.int64()
-            guard least...most ~= number else { throw invalid(name, "must be from \(least) to \(most)") }
+            guard minimum...maximum ~= number else {
+                throw invalid(name, "must be from \(minimum) to \(maximum)")
+            }
             return number
         }
         switch name {
@@ -159,39 +161,41 @@ struct TaskReader {
         case "priority": task.priority = UInt8(try number(from: 0, to: 255))
         case "max_attempts":
             task.maximumAttempts = UInt32(try number(from: 1, to: Int64(Store.Limits.taskAttempts)))
-        case "timeout_ms": task.timeout = try number(from: 1, to: most)
+        case "timeout_ms": task.timeout = try number(from: 1, to: maximum)
         case "run_at", "delay_ms":
             guard task.start == .after(0) else {
                 throw invalid(name, "is not allowed here: run_at and delay_ms are mutually exclusive")
             }
             if name == "delay_ms" {
-                task.start = .after(try number(from: 0, to: most))
+                task.start = .after(try number(from: 0, to: maximum))
             } else {
-                guard let time = parseInstant(try reader.bytes()), time.milliseconds >= 0 else {
+                guard let time = parseTimestamp(try reader.bytes()), time.milliseconds >= 0 else {
                     throw invalid(name, "must be a timestamp such as 2026-11-23T10:00:00Z")
                 }
                 task.start = .at(time)
             }
         case "dedupe":
             let id = try reader.string()
-            guard Store.Limits.isDedupeID(id) else {
+            guard Store.Limits.isValidDedupeID(id) else {
                 throw invalid(name, "must be 1 to \(Store.Limits.dedupeBytes) bytes")
             }
             task.dedupe = id
         default:
-            let own = try text(name, &reader)
-            guard TaskID(own) == nil else { throw invalid(name, "'\(own)' must not look like a task id") }
-            self.name = own
+            let taskName = try text(name, &reader)
+            guard TaskID(taskName) == nil else {
+                throw invalid(name, "'\(taskName)' must not look like a task id")
+            }
+            self.name = taskName
         }
     }
 
     private func invalid(_ field: String, _ message: String) -> Problem {
-        Problem.invalid(place.path + field, message)
+        Problem.invalid(context.path + field, message)
     }
 
     private func text(_ field: String, _ reader: inout JSONReader) throws -> String {
         let name = try reader.string()
-        guard Store.Limits.isName(name) else {
+        guard Store.Limits.isValidName(name) else {
             throw invalid(field, "must be a name of 1 to \(Store.Limits.nameBytes) bytes")
         }
         return name
@@ -199,15 +203,16 @@ struct TaskReader {
 
     private func payload(_ reader: inout JSONReader) throws -> [UInt8] {
         let payload = try reader.raw()
-        let most =
-            if case .scheduled = place {
+        let maximum =
+            if case .scheduled = context {
                 Store.Limits.schedulePayloadBytes
             } else {
                 Store.Limits.taskPayloadBytes
             }
-        guard payload.count <= most else {
+        guard payload.count <= maximum else {
             throw Problem(
-                .contentTooLarge, "the payload must be at most \(most) bytes; this one has \(payload.count)")
+                .contentTooLarge,
+                "the payload must be at most \(maximum) bytes; this one has \(payload.count)")
         }
         return payload
     }
@@ -229,16 +234,16 @@ struct TaskReader {
         try reader.beginArray()
         while try reader.nextElement() {
             let text = try reader.string()
-            let most = Store.Limits.taskDependencies
-            guard ids.count + afterNames.count < most else {
-                throw invalid("after", "may name at most \(most) tasks")
+            let maximum = Store.Limits.taskDependencies
+            guard ids.count + afterNames.count < maximum else {
+                throw invalid("after", "may name at most \(maximum) tasks")
             }
             if let id = TaskID(text) {
                 ids.insert(id)
-            } else if case .listed = place {
+            } else if case .listed = context {
                 afterNames.append(text)
             } else {
-                throw invalid("after", "must be a list of at most \(most) task ids, such as t-7")
+                throw invalid("after", "must be a list of at most \(maximum) task ids, such as t-7")
             }
         }
         task.after = ids.sorted()

@@ -40,7 +40,7 @@ extension Combination {
         case .count: return Array("\(results.count { $0.json != Array("null".utf8) })".utf8)
         case .concat: return Self.joined(results)
         case .merge: return try Self.merged(results)
-        case .vote: return try Self.elected(results)
+        case .vote: return try Self.mostFrequent(results)
         case .none:
             var json = JSONWriter()
             json.beginArray()
@@ -83,15 +83,15 @@ extension Combination {
 
     private static func merged(_ results: [PartResult]) throws(JSONError) -> [UInt8] {
         var members: [(name: String, value: [UInt8])] = []
-        var places: [[UInt8]: Int] = [:]
+        var indexByKey: [[UInt8]: Int] = [:]
         for result in results {
             var reader = try JSONReader(result.json)
             try reader.beginObject()
             while let name = try reader.nextName() {
                 let value = try reader.raw()
-                if let place = places.updateValue(members.count, forKey: Array(name.utf8)) {
-                    places[Array(name.utf8)] = place
-                    members[place].value = value
+                if let index = indexByKey.updateValue(members.count, forKey: Array(name.utf8)) {
+                    indexByKey[Array(name.utf8)] = index
+                    members[index].value = value
                 } else {
                     members.append((name, value))
                 }
@@ -108,28 +108,28 @@ extension Combination {
     }
 
     /// Returns the most frequent result; on a tie, the first.
-    private static func elected(_ results: [PartResult]) throws(JSONError) -> [UInt8] {
+    private static func mostFrequent(_ results: [PartResult]) throws(JSONError) -> [UInt8] {
         var candidates: [(votes: Int, json: [UInt8])] = []
-        var places: [[UInt8]: Int] = [:]
+        var indexByKey: [[UInt8]: Int] = [:]
         for result in results {
-            var (reader, plain) = (try JSONReader(result.json), JSONWriter())
-            try write(&reader, plainly: &plain)
-            let key = plain.take()
-            if let place = places[key] {
-                candidates[place].votes += 1
+            var (reader, canonical) = (try JSONReader(result.json), JSONWriter())
+            try write(&reader, canonicalTo: &canonical)
+            let key = canonical.take()
+            if let index = indexByKey[key] {
+                candidates[index].votes += 1
             } else {
-                places[key] = candidates.count
+                indexByKey[key] = candidates.count
                 candidates.append((1, result.json))
             }
         }
-        let most = candidates.map(\.votes).max()
-        return candidates.first { $0.votes == most }?.json ?? Array("null".utf8)
+        let maximum = candidates.map(\.votes).max()
+        return candidates.first { $0.votes == maximum }?.json ?? Array("null".utf8)
     }
 
     /// Writes a value in canonical form, so that equal values have equal bytes: 1.0 equals 1, members are
     /// sorted, and escapes are normalised.
     private static func write(
-        _ reader: inout JSONReader, plainly plain: inout JSONWriter
+        _ reader: inout JSONReader, canonicalTo canonical: inout JSONWriter
     ) throws(JSONError) {
         switch try reader.peek() {
         case .object:
@@ -137,28 +137,29 @@ extension Combination {
             try reader.beginObject()
             while let name = try reader.nextName() {
                 var value = JSONWriter()
-                try write(&reader, plainly: &value)
+                try write(&reader, canonicalTo: &value)
                 members.append((name, value.take()))
             }
-            plain.beginObject()
+            canonical.beginObject()
             for member in members.sorted(by: { $0.name.utf8.lexicographicallyPrecedes($1.name.utf8) }) {
-                plain.name(member.name)
-                plain.raw(member.value)
+                canonical.name(member.name)
+                canonical.raw(member.value)
             }
-            plain.endObject()
+            canonical.endObject()
         case .array:
-            plain.beginArray()
+            canonical.beginArray()
             try reader.beginArray()
-            while try reader.nextElement() { try write(&reader, plainly: &plain) }
-            plain.endArray()
-        case .string: plain.string(try reader.string())
+            while try reader.nextElement() { try write(&reader, canonicalTo: &canonical) }
+            canonical.endArray()
+        case .string: canonical.string(try reader.string())
         case .number:
             let text = try reader.raw()
-            guard let number = ExactNumber(json: text) else { return plain.raw(text) }
+            guard let number = ExactNumber(json: text) else { return canonical.raw(text) }
             let digits = number.digits.map { $0 + UInt8(ascii: "0") }
-            plain.raw((number.isNegative ? Array("-".utf8) : []) + digits + Array("e\(number.exponent)".utf8))
+            canonical.raw(
+                (number.isNegative ? Array("-".utf8) : []) + digits + Array("e\(number.exponent)".utf8))
         case .bool, .null:
-            plain.raw(try reader.raw())
+            canonical.raw(try reader.raw())
         }
     }
 }

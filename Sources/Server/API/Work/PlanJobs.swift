@@ -6,12 +6,12 @@ import Primitives
 import Store
 
 /// The request details needed to render or retry a job write.
-struct JobForm: Sendable {
+struct JobRequestInfo: Sendable {
     /// The parameters of a claim.
     struct Claim: Sendable {
         var job: JobID
         var worker: String
-        var wait: Instant.Span?
+        var wait: Instant.TimeAmount?
     }
 
     /// Nil unless the request is a claim.
@@ -34,26 +34,26 @@ public struct JobQuery: Sendable {
     let link: PageLink
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Plans `POST /jobs`, whose body specifies the parts and how to combine their results.
-    func planBeginJob(_ asked: Asked) throws(Problem) -> Plan {
-        try expectJSON(asked.request)
-        return .write(try job(BeginJob(try JobReader.read(asked.request.body)), asked))
+    func planBeginJob(_ request: RequestContext) throws(Problem) -> Plan {
+        try expectJSON(request.http)
+        return .write(try job(BeginJob(try JobReader.read(request.http.body)), request))
     }
 
     /// `POST /jobs/{job}/parts/claim`.
-    func planClaimPart(_ asked: Asked) throws(Problem) -> Plan {
-        let (id, parameters) = (try jobID(asked), asked.parameters)
-        let claim = JobForm.Claim(
-            job: id, worker: try parameters.worker(), wait: try patience(parameters))
-        return .write(try job(ClaimPart(id, worker: claim.worker), asked, JobForm(claim: claim)))
+    func planClaimPart(_ request: RequestContext) throws(Problem) -> Plan {
+        let (id, parameters) = (try jobID(request), request.parameters)
+        let claim = JobRequestInfo.Claim(
+            job: id, worker: try parameters.worker(), wait: try waitOrPreferredWait(parameters))
+        return .write(try job(ClaimPart(id, worker: claim.worker), request, JobRequestInfo(claim: claim)))
     }
 
     /// Plans `POST /jobs/{job}/parts/{part}` and its subpaths, by which a worker reports on its claim.
-    func planPartReport(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
-        let (id, part) = (try jobID(asked), try partNumber(asked))
-        let token = try asked.parameters.demandedNumber(.token, "the token from the claim")
-        let body = asked.request.body
+    func planPartReport(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let (id, part) = (try jobID(request), try partNumber(request))
+        let token = try request.parameters.requiredNumber(.token, "the token from the claim")
+        let body = request.http.body
         switch route {
         case .completePart:
             let result: (kind: ResultKind, json: [UInt8])
@@ -66,43 +66,43 @@ extension NativeAPI {
             }
             try limit(result.json.count, to: Store.Limits.partResultBytes, "a result")
             return .write(
-                try job(CompletePart(id, part: part, token: token, result.kind, result.json), asked))
+                try job(CompletePart(id, part: part, token: token, result.kind, result.json), request))
         case .failPart:
-            try limit(body.count, to: Store.Limits.taskNoteBytes, "a reason")
-            let isFinal = try asked.parameters.flag(.final)
+            try limit(body.count, to: Store.Limits.taskReportBytes, "a reason")
+            let isFinal = try request.parameters.flag(.final)
             return .write(
-                try job(FailPart(id, part: part, token: token, reason: body, isFinal: isFinal), asked))
-        case .releasePart: return .write(try job(ReleasePart(id, part: part, token: token), asked))
-        default: return .write(try job(HeartbeatPart(id, part: part, token: token), asked))
+                try job(FailPart(id, part: part, token: token, reason: body, isFinal: isFinal), request))
+        case .releasePart: return .write(try job(ReleasePart(id, part: part, token: token), request))
+        default: return .write(try job(HeartbeatPart(id, part: part, token: token), request))
         }
     }
 
     /// `DELETE /jobs/{job}`.
-    func planCancelJob(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try job(CancelJob(try jobID(asked)), asked))
+    func planCancelJob(_ request: RequestContext) throws(Problem) -> Plan {
+        .write(try job(CancelJob(try jobID(request)), request))
     }
 
     /// `GET /jobs` and `GET /jobs/{job}`.
-    func planJobs(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planJobs(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         let query = JobQuery(
-            target: route == .getJob ? .one(try jobID(asked)) : .all,
+            target: route == .getJob ? .one(try jobID(request)) : .all,
             limit: try limit(parameters) ?? settings.limits.pageCount,
-            after: try place(parameters, in: JobQuery.fingerprint), link: PageLink(asked.request))
+            after: try cursorName(parameters, in: JobQuery.fingerprint), link: PageLink(request.http))
         return .read(
             ReadPlan(
                 target: .jobs(query), freshness: try freshness(parameters), wait: try wait(parameters),
-                traits: asked.traits))
+                traits: request.traits))
     }
 
     private func job(
-        _ action: any JobAction, _ asked: Asked, _ form: JobForm = JobForm()
+        _ action: any JobAction, _ request: RequestContext, _ form: JobRequestInfo = JobRequestInfo()
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.act(action)), .job(form), asked)
+        try write(.operation(.act(action)), .job(form), request)
     }
 
-    private func jobID(_ asked: Asked) throws(Problem) -> JobID {
-        let text = try asked.name("job id")
+    private func jobID(_ request: RequestContext) throws(Problem) -> JobID {
+        let text = try request.name("job id")
         guard let id = JobID(text) else {
             throw Problem(
                 .badRequest, "a job id must be j- followed by a number, not '\(readable(text.utf8))'")
@@ -110,17 +110,17 @@ extension NativeAPI {
         return id
     }
 
-    private func partNumber(_ asked: Asked) throws(Problem) -> UInt32 {
-        let text = try asked.secondName("part number")
+    private func partNumber(_ request: RequestContext) throws(Problem) -> UInt32 {
+        let text = try request.secondName("part number")
         guard let number = UInt32(text), text == "\(number)" else {
             throw Problem(.badRequest, "a part must be a number from 0, not '\(readable(text.utf8))'")
         }
         return number
     }
 
-    private func limit(_ count: Int, to most: Int, _ what: String) throws(Problem) {
-        guard count > most else { return }
-        throw Problem(.contentTooLarge, "\(what) must be at most \(most) bytes; this one has \(count)")
+    private func limit(_ count: Int, to maximum: Int, _ what: String) throws(Problem) {
+        guard count > maximum else { return }
+        throw Problem(.contentTooLarge, "\(what) must be at most \(maximum) bytes; this one has \(count)")
     }
 }
 
@@ -182,10 +182,10 @@ private struct JobReader {
     }
 
     private mutating func read(_ name: String, _ reader: inout JSONReader) throws {
-        func number(from least: Int64, to most: Int64) throws -> Int64 {
+        func number(from minimum: Int64, to maximum: Int64) throws -> Int64 {
             let number = try reader.int64()
-            guard least...most ~= number else {
-                throw Problem.invalid(name, "must be from \(least) to \(most)")
+            guard minimum...maximum ~= number else {
+                throw Problem.invalid(name, "must be from \(minimum) to \(maximum)")
             }
             return number
         }
@@ -239,23 +239,23 @@ private struct JobReader {
 
     /// `{"range":[0,1000],"size":100}`
     private static func range(_ reader: inout JSONReader) throws -> NewJob.Parts {
-        var (ends, size): ([Int64], UInt64) = ([], 1)
+        var (bounds, size): ([Int64], UInt64) = ([], 1)
         try reader.beginObject()
         while let name = try reader.nextName() {
             switch name {
             case "range":
                 try reader.beginArray()
-                while ends.count < 3, try reader.nextElement() { ends.append(try reader.int64()) }
-                guard ends.count == 2 else { throw Problem.invalid("split.range", "must have two numbers") }
+                while bounds.count < 3, try reader.nextElement() { bounds.append(try reader.int64()) }
+                guard bounds.count == 2 else { throw Problem.invalid("split.range", "must have two numbers") }
             case "size": size = try reader.uint64()
             default: throw Problem.unknownMember(name, under: "split.", among: ["range", "size"])
             }
         }
-        guard ends.count == 2 else { throw Problem.invalid("split.range", "is missing") }
+        guard bounds.count == 2 else { throw Problem.invalid("split.range", "is missing") }
         guard size > 0 else { throw Problem.invalid("split.size", "must be at least 1") }
-        guard let range = SplitRange(from: ends[0], to: ends[1], size: size) else {
+        guard let range = SplitRange(from: bounds[0], to: bounds[1], size: size) else {
             throw Problem.invalid(
-                "split.range", "is empty: its start, \(ends[0]), must be less than its end, \(ends[1])")
+                "split.range", "is empty: its start, \(bounds[0]), must be less than its end, \(bounds[1])")
         }
         return .range(range)
     }

@@ -5,27 +5,27 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// `PUT /schedules/{schedule}`.
-    func planPutSchedule(_ asked: Asked) throws(Problem) -> Plan {
-        let name = try thing("schedule", asked)
-        try expectJSON(asked.request)
-        return .write(try task(PutSchedule(name, try SchedulePlan(json: asked.request.body)), asked))
+    func planPutSchedule(_ request: RequestContext) throws(Problem) -> Plan {
+        let name = try resourceName("schedule", request)
+        try expectJSON(request.http)
+        return .write(try task(PutSchedule(name, try SchedulePlan(json: request.http.body)), request))
     }
 
     /// `DELETE /schedules/{schedule}`.
-    func planDeleteSchedule(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(DeleteSchedule(try thing("schedule", asked)), asked))
+    func planDeleteSchedule(_ request: RequestContext) throws(Problem) -> Plan {
+        .write(try task(DeleteSchedule(try resourceName("schedule", request)), request))
     }
 
-    static func problem(_ mistake: Cron.Mistake) -> Problem {
-        switch mistake {
+    static func problem(_ error: Cron.CronParseError) -> Problem {
+        switch error {
         case .fieldCount(let count):
             .invalid(
                 "cron",
                 "must have five fields (minute, hour, day of month, month and day of week), not \(count)")
         case .field(let field, let reason): .invalid("cron", "has an invalid \(field.rawValue): \(reason)")
-        case .word(let word):
+        case .unknownShorthand(let word):
             .invalid(
                 "cron",
                 "'\(readable(word.utf8))' is not one of @hourly, @daily, @midnight, @weekly, @monthly, "
@@ -65,16 +65,16 @@ extension SchedulePlan {
             throw Problem.invalid("cron", "must be at most \(Store.Limits.cronBytes) bytes")
         }
         let times: Cron
-        do throws(Cron.Mistake) { times = try Cron(text) } catch { throw NativeAPI.problem(error) }
+        do throws(Cron.CronParseError) { times = try Cron(text) } catch { throw HTTPAPI.problem(error) }
         self.init(times, try task.finish(), skipsOverlap: skips)
     }
 }
 
 // MARK: - Responses
 
-extension NativeAPI {
+extension HTTPAPI {
     func renderSchedules(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let schedules = keyspace.schedules(after: query.after, limit: query.limit + 1)
         let last = schedules.count > query.limit ? schedules[query.limit - 1].name : nil
@@ -88,7 +88,7 @@ extension NativeAPI {
     }
 
     func renderSchedule(
-        _ name: String, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ name: String, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         guard let schedule = keyspace.schedule(name) else {
             return problem(Self.problem(.scheduleNotFound(name)), traits: traits, context: context)

@@ -6,13 +6,13 @@ import Primitives
 import Store
 
 /// The request details needed to render or retry a task write.
-struct TaskForm: Sendable {
+struct TaskRequestInfo: Sendable {
     /// The parameters of a claim, and whether its response is a list.
     struct Claim: Sendable {
         var worker: String
         var kinds: [String]
         var wantsItems: Bool
-        var wait: Instant.Span?
+        var wait: Instant.TimeAmount?
     }
 
     /// Nil unless the request is a claim.
@@ -42,40 +42,40 @@ public struct TaskQuery: Sendable {
     let link: PageLink
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Plans `POST /tasks`, whose body is one task or a batch.
-    func planAddTask(_ asked: Asked) throws(Problem) -> Plan {
-        try expectJSON(asked.request)
-        switch try NewTasks(asked.request.body) {
-        case .one(let new): return .write(try task(AddTask(new), asked))
+    func planAddTask(_ request: RequestContext) throws(Problem) -> Plan {
+        try expectJSON(request.http)
+        switch try NewTasks(request.http.body) {
+        case .one(let new): return .write(try task(AddTask(new), request))
         case .many(let batch, let names):
-            return .write(try task(AddTaskBatch(batch), asked, TaskForm(names: names)))
+            return .write(try task(AddTaskBatch(batch), request, TaskRequestInfo(names: names)))
         }
     }
 
     /// `POST /tasks/claim`.
-    func planClaimTasks(_ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planClaimTasks(_ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         let maximum = try parameters.number(.max, in: 1...UInt64(Store.Limits.taskClaims))
         let worker = try parameters.worker()
-        let kinds = try names(.kinds, parameters, most: Store.Limits.taskKinds)
-        let claim = TaskForm.Claim(
+        let kinds = try names(.kinds, parameters, maximum: Store.Limits.taskKinds)
+        let claim = TaskRequestInfo.Claim(
             worker: worker, kinds: kinds, wantsItems: maximum ?? 1 > 1,
-            wait: try patience(parameters))
+            wait: try waitOrPreferredWait(parameters))
         let action = ClaimTasks(worker: worker, kinds: kinds, maximum: Int(maximum ?? 1))
         return .write(
-            try write(.operation(.act(action)), .task(TaskForm(claim: claim)), asked))
+            try write(.operation(.act(action)), .task(TaskRequestInfo(claim: claim)), request))
     }
 
     /// Plans `POST /tasks/{task}/…`, by which a worker reports on its claim.
-    func planTaskReport(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
-        let (id, parameters) = (try taskID(asked), asked.parameters)
-        let token = try parameters.demandedNumber(.token, "the token from the claim")
-        let body = asked.request.body
-        let most = route == .completeTask ? Store.Limits.taskResultBytes : Store.Limits.taskNoteBytes
-        guard body.count <= most else {
+    func planTaskReport(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let (id, parameters) = (try taskID(request), request.parameters)
+        let token = try parameters.requiredNumber(.token, "the token from the claim")
+        let body = request.http.body
+        let maximum = route == .completeTask ? Store.Limits.taskResultBytes : Store.Limits.taskReportBytes
+        guard body.count <= maximum else {
             throw Problem(
-                .contentTooLarge, "the body must be at most \(most) bytes; this one has \(body.count)")
+                .contentTooLarge, "the body must be at most \(maximum) bytes; this one has \(body.count)")
         }
         let action: any TaskAction =
             switch route {
@@ -86,44 +86,44 @@ extension NativeAPI {
             case .releaseTask: ReleaseTask(id, token: token)
             default: HeartbeatTask(id, token: token)
             }
-        return .write(try task(action, asked))
+        return .write(try task(action, request))
     }
 
     /// `GET /tasks/watch`.
-    func planWatchTasks(_ asked: Asked) throws(Problem) -> Plan {
-        try planTransitions(asked, of: AlgorithmSpecification.task.name)
+    func planWatchTasks(_ request: RequestContext) throws(Problem) -> Plan {
+        try planTransitions(request, of: AlgorithmSpecification.task.name)
     }
 
     /// `DELETE /tasks/{task}`.
-    func planCancelTask(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(CancelTask(try taskID(asked)), asked))
+    func planCancelTask(_ request: RequestContext) throws(Problem) -> Plan {
+        .write(try task(CancelTask(try taskID(request)), request))
     }
 
     /// `PUT /workers/{worker}`.
-    func planRegisterWorker(_ asked: Asked) throws(Problem) -> Plan {
-        let (name, parameters) = (try thing("worker", asked), asked.parameters)
-        let most = UInt64(Store.Limits.workerCapacity)
+    func planRegisterWorker(_ request: RequestContext) throws(Problem) -> Plan {
+        let (name, parameters) = (try resourceName("worker", request), request.parameters)
+        let maximum = UInt64(Store.Limits.workerCapacity)
         let action = RegisterWorker(
             worker: name, timeToLive: try milliseconds(.ttl, parameters, from: 1) ?? 30_000,
-            capacity: Int(try parameters.number(.capacity, in: 1...most) ?? most),
-            labels: try names(.labels, parameters, most: Store.Limits.taskLabels))
-        return .write(try heldIfAsked(try task(action, asked), asked))
+            capacity: Int(try parameters.number(.capacity, in: 1...maximum) ?? maximum),
+            labels: try names(.labels, parameters, maximum: Store.Limits.taskLabels))
+        return .write(try applyingHoldParameter(try task(action, request), request))
     }
 
     /// `DELETE /workers/{worker}`.
-    func planRemoveWorker(_ asked: Asked) throws(Problem) -> Plan {
-        .write(try task(RemoveWorker(worker: try thing("worker", asked)), asked))
+    func planRemoveWorker(_ request: RequestContext) throws(Problem) -> Plan {
+        .write(try task(RemoveWorker(worker: try resourceName("worker", request)), request))
     }
 
     /// Plans the `GET` routes of tasks, workers and schedules.
-    func planTasks(_ route: RouteID, _ asked: Asked) throws(Problem) -> Plan {
-        let parameters = asked.parameters
+    func planTasks(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
+        let parameters = request.parameters
         let target: TaskQuery.Target
         switch route {
         case .listWorkers: target = .workers
         case .listSchedules: target = .schedules
-        case .getSchedule: target = .schedule(try thing("schedule", asked))
-        case .getTask: target = .one(try taskID(asked))
+        case .getSchedule: target = .schedule(try resourceName("schedule", request))
+        case .getTask: target = .one(try taskID(request))
         default:
             let kind = try parameters.text(.kind)
             guard let text = try parameters.text(.state) else {
@@ -132,7 +132,7 @@ extension NativeAPI {
             }
             guard let state = TaskState(rawValue: text), state != .absent else {
                 let states = TaskState.allCases.dropFirst().map(\.rawValue).joined(separator: ", ")
-                throw parameters.bad(.state, Array(text.utf8), "must be one of \(states)")
+                throw parameters.invalid(.state, Array(text.utf8), "must be one of \(states)")
             }
             target = .all(state: state, kind: kind)
         }
@@ -144,21 +144,21 @@ extension NativeAPI {
             }
         let query = TaskQuery(
             target: target, limit: try limit(parameters) ?? settings.limits.pageCount,
-            after: try place(parameters, in: list), link: PageLink(asked.request))
+            after: try cursorName(parameters, in: list), link: PageLink(request.http))
         return .read(
             ReadPlan(
                 target: .tasks(query), freshness: try freshness(parameters), wait: try wait(parameters),
-                traits: asked.traits))
+                traits: request.traits))
     }
 
     func task(
-        _ action: any TaskAction, _ asked: Asked, _ form: TaskForm = TaskForm()
+        _ action: any TaskAction, _ request: RequestContext, _ form: TaskRequestInfo = TaskRequestInfo()
     ) throws(Problem) -> WritePlan {
-        try write(.operation(.act(action)), .task(form), asked)
+        try write(.operation(.act(action)), .task(form), request)
     }
 
-    private func taskID(_ asked: Asked) throws(Problem) -> TaskID {
-        let text = try asked.name("task id")
+    private func taskID(_ request: RequestContext) throws(Problem) -> TaskID {
+        let text = try request.name("task id")
         guard let id = TaskID(text) else {
             throw Problem(
                 .badRequest, "a task id must be t- followed by a number, not '\(readable(text.utf8))'")
@@ -168,13 +168,13 @@ extension NativeAPI {
 
     /// Parses comma-separated names, and returns them sorted and without duplicates.
     private func names(
-        _ name: Parameter, _ parameters: Parameters, most: Int
+        _ name: Parameter, _ parameters: Parameters, maximum: Int
     ) throws(Problem) -> [String] {
         guard let text = try parameters.text(name), !text.isEmpty else { return [] }
         let names = Set(text.split(separator: ",", omittingEmptySubsequences: false).map(String.init))
-        guard names.count <= most, names.allSatisfy(Store.Limits.isName) else {
-            throw parameters.bad(
-                name, Array(text.utf8), "must be at most \(most) comma-separated names of 1 to 255 bytes")
+        guard names.count <= maximum, names.allSatisfy(Store.Limits.isValidName) else {
+            throw parameters.invalid(
+                name, Array(text.utf8), "must be at most \(maximum) comma-separated names of 1 to 255 bytes")
         }
         return names.sorted()
     }

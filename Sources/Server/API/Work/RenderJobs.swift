@@ -5,42 +5,43 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Converts a rejected job operation to a problem.
-    static func problem(_ refusal: JobRefusal) -> Problem {
-        func about(_ code: ProblemCode, _ id: JobID, _ part: UInt32?, _ detail: String) -> Problem {
+    static func problem(_ rejection: JobRejection) -> Problem {
+        func jobProblem(_ code: ProblemCode, _ id: JobID, _ part: UInt32?, _ detail: String) -> Problem {
             let problem = Problem(code, detail).with("job", .text(id.description))
             return part.map { problem.with("part", .number(UInt64($0))) } ?? problem
         }
-        switch refusal {
+        switch rejection {
         case .notFound(let id):
-            return about(
+            return jobProblem(
                 .jobNotFound, id, nil, "there is no job \(id); it may have finished and been removed")
         case .partNotFound(let id, let part, let count):
-            return about(.partNotFound, id, part, "\(id) has parts from 0 to \(count - 1)")
+            return jobProblem(.partNotFound, id, part, "\(id) has parts from 0 to \(count - 1)")
         case .notHolder(let id, let part, let token):
-            return about(.notHolder, id, part, "part \(part) of \(id) is not claimed with token \(token)")
+            return jobProblem(
+                .notHolder, id, part, "part \(part) of \(id) is not claimed with token \(token)")
         case .partDone(let id, let part):
-            return about(
+            return jobProblem(
                 .partDone, id, part,
                 "part \(part) of \(id) was completed under another claim, whose result is kept")
         case .finished(let id, let state):
-            return about(.jobFinished, id, nil, "\(id) is already \(state)").with("state", .text(state))
-        case .unsuited(let id, let part, let combination, let kind):
-            let wanted =
+            return jobProblem(.jobFinished, id, nil, "\(id) is already \(state)").with("state", .text(state))
+        case .incompatibleResult(let id, let part, let combination, let kind):
+            let expected =
                 switch combination {
                 case .sum, .min, .max: "a number between -1e400 and 1e400"
                 case .merge: "an object"
                 case .concat: "an array or a string, whichever the first result was"
                 case .count, .vote, .none: "any JSON"
                 }
-            return about(
+            return jobProblem(
                 .unsuitedResult, id, part,
-                "\(combination.name) needs \(wanted), but the result is \(kind.text)")
-        case .tooLong(let id, let most):
-            return about(
+                "\(combination.name) needs \(expected), but the result is \(kind.text)")
+        case .tooLarge(let id, let maximum):
+            return jobProblem(
                 .contentTooLarge, id, nil,
-                "a job's parts and results must total at most \(most) bytes; store large results under "
+                "a job's parts and results must total at most \(maximum) bytes; store large results under "
                     + "keys and return the key names")
         case .tooMany(let count):
             return Problem(.quotaExceeded, "the limit of \(count) running jobs has been reached")
@@ -60,36 +61,38 @@ extension ResultKind {
     }
 }
 
-extension NativeAPI {
-    func render(_ outcome: JobOutcome, plan: WritePlan, context: AnswerContext) -> HTTP.Response {
-        func told(
+extension HTTPAPI {
+    func render(_ outcome: JobOutcome, plan: WritePlan, context: ResponseContext) -> HTTP.Response {
+        func respond(
             _ id: JobID, _ part: UInt32?, _ state: String, status: Int = 200,
-            _ more: (inout JSONWriter) -> Void = { _ in }
+            _ extraFields: (inout JSONWriter) -> Void = { _ in }
         ) -> HTTP.Response {
-            answer(plan, status: status, revision: context.revision, context: context) { json in
+            writeResponse(plan, status: status, revision: context.revision, context: context) { json in
                 json.field(part == nil ? "id" : "job", id.description)
                 if let part { json.field("part", UInt64(part)) }
                 json.field("state", state)
-                more(&json)
+                extraFields(&json)
             }
         }
         switch outcome {
-        case .begun(let id, let parts):
-            var response = told(id, nil, "running", status: 201) { $0.field("parts", UInt64(parts)) }
+        case .started(let id, let parts):
+            var response = respond(id, nil, "running", status: 201) { $0.field("parts", UInt64(parts)) }
             addLocation("/jobs/", id.description, to: &response)
             return response
         case .claimed(let part): return render(part, plan: plan, context: context)
-        case .kept(let id, let part, let deadline):
-            return told(id, part, "claimed") { $0.field("deadline", deadline.rfc3339) }
-        case .done(let id, let part): return told(id, part, "done")
+        case .extended(let id, let part, let deadline):
+            return respond(id, part, "claimed") { $0.field("deadline", deadline.rfc3339) }
+        case .done(let id, let part): return respond(id, part, "done")
         case .failed(let id, let part, let left):
-            return told(id, part, left == 0 ? "failed" : "open") { $0.field("attempts_left", UInt64(left)) }
-        case .released(let id, let part): return told(id, part, "open")
-        case .cancelled(let id): return told(id, nil, "cancelled")
+            return respond(id, part, left == 0 ? "failed" : "open") {
+                $0.field("attempts_left", UInt64(left))
+            }
+        case .released(let id, let part): return respond(id, part, "open")
+        case .cancelled(let id): return respond(id, nil, "cancelled")
         }
     }
 
-    private func render(_ part: ClaimedPart?, plan: WritePlan, context: AnswerContext) -> HTTP.Response {
+    private func render(_ part: ClaimedPart?, plan: WritePlan, context: ResponseContext) -> HTTP.Response {
         var response: HTTP.Response
         if let part {
             response = json(revision: context.revision, traits: plan.traits, context: context) { json in
@@ -111,7 +114,8 @@ extension NativeAPI {
             }
         } else {
             response = HTTP.Response(status: 204)
-            addContext(to: &response, revision: context.revision, traits: plan.traits, context: context)
+            addStandardHeaders(
+                to: &response, revision: context.revision, traits: plan.traits, context: context)
         }
         if let requestID = context.requestID {
             response.addField("Parley-Request-Id", requestID.description)
@@ -122,9 +126,9 @@ extension NativeAPI {
     // MARK: - Queries
 
     func render(
-        _ query: JobQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext,
-        mayWait: Bool
-    ) -> ReadAnswer {
+        _ query: JobQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        canWait: Bool
+    ) -> ReadResult {
         switch query.target {
         case .all:
             let jobs = keyspace.jobs(after: query.after.flatMap { JobID($0) }, limit: query.limit + 1)
@@ -137,23 +141,23 @@ extension NativeAPI {
                     json.endObject()
                 }
             }
-            return .answer(response)
+            return .response(response)
         case .one(let id):
             guard let job = keyspace.job(id) else {
-                return .answer(
-                    problem(Self.problem(JobRefusal.notFound(id)), traits: traits, context: context))
+                return .response(
+                    problem(Self.problem(JobRejection.notFound(id)), traits: traits, context: context))
             }
-            if mayWait, job.isRunning { return .wait }
+            if canWait, job.isRunning { return .wait }
             var results: [PartResult] = []
             keyspace.forEachResult(of: id) { results.append(PartResult(part: $0, json: $1)) }
             // The results were validated as JSON when they were submitted.
             let combined =
                 results.isEmpty ? nil : try? job.combination.combine(results, of: job.count)
-            return .answer(
+            return .response(
                 json(revision: keyspace.revision, traits: traits, context: context) { json in
                     json.beginObject()
                     write(job, to: &json)
-                    json.name(job.standing == .completed ? "result" : "partial")
+                    json.name(job.status == .completed ? "result" : "partial")
                     json.raw(combined ?? Array("null".utf8))
                     json.endObject()
                 })
@@ -162,7 +166,7 @@ extension NativeAPI {
 
     private func write(_ job: JobRecord, to json: inout JSONWriter) {
         json.field("id", job.id.description)
-        json.field("state", job.standing.name)
+        json.field("state", job.status.name)
         json.field("done", UInt64(job.done))
         json.field("of", UInt64(job.count))
         if job.isRunning {
@@ -180,7 +184,7 @@ extension NativeAPI {
         json.field("max_attempts", UInt64(job.maximumAttempts))
         json.field("created_at", job.createdAt.rfc3339)
         if let finished = job.finishedAt { json.field("finished_at", finished.rfc3339) }
-        if case .failed(let failure) = job.standing {
+        if case .failed(let failure) = job.status {
             json.field("part", UInt64(failure.part))
             json.field("cause", failure.isTimeout ? "timed_out" : "reported")
             if !failure.reason.isEmpty { json.bytesField("reason", failure.reason) }

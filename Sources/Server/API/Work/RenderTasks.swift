@@ -5,10 +5,10 @@ import JSON
 import Primitives
 import Store
 
-extension NativeAPI {
+extension HTTPAPI {
     /// Converts a rejected task operation to a problem.
-    static func problem(_ refusal: TaskRefusal) -> Problem {
-        switch refusal {
+    static func problem(_ rejection: TaskRejection) -> Problem {
+        switch rejection {
         case .notFound(let id):
             Problem(.taskNotFound, "there is no task \(id); it may have finished and been removed")
                 .with("task", .text(id.description))
@@ -19,7 +19,7 @@ extension NativeAPI {
             Problem(.taskFinished, "\(id) is already \(state.rawValue)")
                 .with("task", .text(id.description)).with("state", .text(state.rawValue))
         case .unknownDependency(let id): .invalid("after", "names the unknown task \(id)")
-        case .tooLate: .invalid("run_at", "is more than a year ahead")
+        case .startTooLate: .invalid("run_at", "is more than a year ahead")
         case .tooMany(let count):
             Problem(.quotaExceeded, "the limit of \(count) unfinished tasks has been reached")
         case .tooManyLanes(let count):
@@ -34,21 +34,21 @@ extension NativeAPI {
             Problem(.scheduleNotFound, "there is no schedule '\(name)'").with("schedule", .text(name))
         case .tooManySchedules(let count):
             Problem(.quotaExceeded, "the limit of \(count) schedules has been reached")
-        case .neverFires: problem(Cron.Mistake.neverFires)
+        case .neverFires: problem(Cron.CronParseError.neverFires)
         }
     }
 }
 
-extension NativeAPI {
+extension HTTPAPI {
     func render(
-        _ outcome: TaskOutcome, of form: TaskForm, plan: WritePlan, context: AnswerContext
+        _ outcome: TaskOutcome, of form: TaskRequestInfo, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
-        func told(_ status: Int = 200, _ fields: (inout JSONWriter) -> Void) -> HTTP.Response {
-            answer(plan, status: status, revision: context.revision, context: context, fields)
+        func respond(_ status: Int = 200, _ fields: (inout JSONWriter) -> Void) -> HTTP.Response {
+            writeResponse(plan, status: status, revision: context.revision, context: context, fields)
         }
         switch outcome {
         case .added(let id, let state, let isNew):
-            var response = told(isNew ? 201 : 200) { json in
+            var response = respond(isNew ? 201 : 200) { json in
                 json.field("id", id.description)
                 json.field("state", state.rawValue)
                 if !isNew { json.field("duplicate", true) }
@@ -56,33 +56,33 @@ extension NativeAPI {
             if isNew { addLocation("/tasks/", id.description, to: &response) }
             return response
         case .claimed(let tasks): return render(tasks, of: form, plan: plan, context: context)
-        case .kept(let id, let deadline):
-            return told { json in
+        case .extended(let id, let deadline):
+            return respond { json in
                 json.field("id", id.description)
                 json.field("deadline", deadline.rfc3339)
             }
-        case .completed(let id): return told { Self.write(id, .completed, to: &$0) }
-        case .released(let id): return told { Self.write(id, .ready, to: &$0) }
-        case .cancelled(let id): return told { Self.write(id, .cancelled, to: &$0) }
+        case .completed(let id): return respond { Self.write(id, .completed, to: &$0) }
+        case .released(let id): return respond { Self.write(id, .ready, to: &$0) }
+        case .cancelled(let id): return respond { Self.write(id, .cancelled, to: &$0) }
         case .failed(let id, let retryAfter):
-            return told { json in
+            return respond { json in
                 Self.write(id, retryAfter == nil ? .failed : .waiting, to: &json)
                 if let retryAfter { json.field("retry_after_ms", retryAfter) }
             }
         case .registered(let worker, let isNew):
-            return told(isNew ? 201 : 200) { write(worker, to: &$0) }
+            return respond(isNew ? 201 : 200) { write(worker, to: &$0) }
         case .removed(let name, let claims):
-            return told { json in
+            return respond { json in
                 json.field("worker", name)
                 json.field("claims", claims)
             }
         case .addedMany(let tasks):
-            return told(tasks.contains(where: \.isNew) ? 201 : 200) { json in
+            return respond(tasks.contains(where: \.isNew) ? 201 : 200) { json in
                 json.name("tasks")
                 json.beginArray()
-                for (place, task) in tasks.enumerated() {
+                for (index, task) in tasks.enumerated() {
                     json.beginObject()
-                    if place < form.names.count, let name = form.names[place] { json.field("name", name) }
+                    if index < form.names.count, let name = form.names[index] { json.field("name", name) }
                     Self.write(task.id, task.state, to: &json)
                     if !task.isNew { json.field("duplicate", true) }
                     json.endObject()
@@ -90,10 +90,10 @@ extension NativeAPI {
                 json.endArray()
             }
         case .scheduled(let schedule, let isNew):
-            var response = told(isNew ? 201 : 200) { write(schedule, to: &$0) }
+            var response = respond(isNew ? 201 : 200) { write(schedule, to: &$0) }
             if isNew { addLocation("/schedules/", schedule.name, to: &response) }
             return response
-        case .unscheduled(let name): return told { $0.field("deleted", name) }
+        case .unscheduled(let name): return respond { $0.field("deleted", name) }
         }
     }
 
@@ -103,12 +103,13 @@ extension NativeAPI {
     }
 
     private func render(
-        _ tasks: [ClaimedTask], of form: TaskForm, plan: WritePlan, context: AnswerContext
+        _ tasks: [ClaimedTask], of form: TaskRequestInfo, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response {
         var response: HTTP.Response
         if tasks.isEmpty {
             response = HTTP.Response(status: 204)
-            addContext(to: &response, revision: context.revision, traits: plan.traits, context: context)
+            addStandardHeaders(
+                to: &response, revision: context.revision, traits: plan.traits, context: context)
         } else {
             let wantsItems = form.claim?.wantsItems ?? true
             response = json(revision: context.revision, traits: plan.traits, context: context) { json in
@@ -144,16 +145,16 @@ extension NativeAPI {
     // MARK: - Queries
 
     func render(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext,
-        mayWait: Bool
-    ) -> ReadAnswer {
+        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext,
+        canWait: Bool
+    ) -> ReadResult {
         switch query.target {
         case .workers:
-            return .answer(renderWorkers(query, keyspace: keyspace, traits: traits, context: context))
+            return .response(renderWorkers(query, keyspace: keyspace, traits: traits, context: context))
         case .schedules:
-            return .answer(renderSchedules(query, keyspace: keyspace, traits: traits, context: context))
+            return .response(renderSchedules(query, keyspace: keyspace, traits: traits, context: context))
         case .schedule(let name):
-            return .answer(renderSchedule(name, keyspace: keyspace, traits: traits, context: context))
+            return .response(renderSchedule(name, keyspace: keyspace, traits: traits, context: context))
         case .all(let state, let kind):
             let after = query.after.flatMap { TaskID($0) }
             let (tasks, last) = keyspace.tasks(in: state, kind: kind, after: after, limit: query.limit)
@@ -166,16 +167,16 @@ extension NativeAPI {
                     json.endObject()
                 }
             }
-            return .answer(response)
+            return .response(response)
         case .one(let id):
             guard let task = keyspace.task(id) else {
-                return .answer(
-                    problem(Self.problem(TaskRefusal.notFound(id)), traits: traits, context: context))
+                return .response(
+                    problem(Self.problem(TaskRejection.notFound(id)), traits: traits, context: context))
             }
-            if mayWait, !task.state.isFinal { return .wait }
+            if canWait, !task.state.isFinal { return .wait }
             let (payload, progress) = (keyspace.payload(of: id), keyspace.progress(of: id))
             let (reason, result) = (keyspace.reason(of: id), keyspace.result(of: id))
-            return .answer(
+            return .response(
                 json(revision: keyspace.revision, traits: traits, context: context) { json in
                     json.beginObject()
                     write(task, to: &json)
@@ -192,7 +193,7 @@ extension NativeAPI {
     }
 
     private func renderWorkers(
-        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: AnswerContext
+        _ query: TaskQuery, keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {
         let workers = keyspace.workers(after: query.after, limit: query.limit + 1)
         let claims = workers.map { keyspace.claimCount(of: $0.name) }
@@ -227,7 +228,7 @@ extension NativeAPI {
         if let dedupe = task.dedupe { json.field("dedupe", dedupe) }
         json.field("created_at", task.createdAt.rfc3339)
         json.field("run_at", task.due.rfc3339)
-        switch task.standing {
+        switch task.status {
         case .claimed(let claim):
             json.field("worker", claim.worker)
             json.field("token", claim.token)

@@ -24,19 +24,19 @@ final class AuditEndpoint: EnvironmentAccess {
     }
 
     func serve(_ plan: AuditPlan, on handle: RequestHandle) {
-        let start = auditTrail.place(after: plan.query.after)
-        switch plan.form {
+        let start = auditTrail.position(after: plan.query.after)
+        switch plan.mode {
         case .list(let limit):
             let isComplete =
                 start.isKnown && (plan.query.after == nil || start.place >= auditTrail.dropped(plan.query))
             let found =
                 plan.query.after == nil
-                ? auditTrail.newest(plan.query, most: limit)
-                : auditTrail.records(plan.query, after: start.place, most: limit).records
+                ? auditTrail.newest(plan.query, limit: limit)
+                : auditTrail.records(plan.query, after: start.place, limit: limit).records
             responder.send(
                 handle,
                 responder.nativeAPI.render(
-                    audit: found, of: plan, isWhole: isComplete, context: core.responseContext()))
+                    audit: found, of: plan, isComplete: isComplete, context: core.responseContext()))
         case .follow(let format, let limit, let wait):
             streamer.begin(
                 LogSource(auditTrail, plan.query, after: start, format, responder.nativeAPI),

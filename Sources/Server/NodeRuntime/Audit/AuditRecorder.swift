@@ -8,15 +8,15 @@ import TLS
 /// Writes an audit record for every request that changes something or is rejected.
 final class AuditRecorder: LoopComponent {
     let environment: NodeEnvironment
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let streams: Streams
     private let auditTrail: AuditTrail
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let auditFile: AuditFile?
 
     init(
-        environment: NodeEnvironment, inFlight: RequestsUnderWay, streams: Streams, auditTrail: AuditTrail,
-        gate: Gate, auditFile: AuditFile?
+        environment: NodeEnvironment, inFlight: InFlightRequests, streams: Streams, auditTrail: AuditTrail,
+        gate: ConnectionAdmission, auditFile: AuditFile?
     ) {
         self.environment = environment
         self.inFlight = inFlight
@@ -27,19 +27,19 @@ final class AuditRecorder: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.on(.admission) { [self] in if gate.hasRefused { recordEarlyRejections() } }
+        scheduler.on(.admission) { [self] in if gate.hasRejections { recordEarlyRejections() } }
         scheduler.on(.idle) { [self] in flush() }
         scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
     }
 
-    func recordResponse(to request: RequestUnderWay, _ response: borrowing Response) {
+    func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
         let problem = response.problem
-        guard request.asked.isChange || problem?.isRefusal == true else { return }
+        guard request.audited.isMutating || problem?.isAccessDenial == true else { return }
         var record = makeRecord(of: request)
         // Browsers get a rejection inside an event stream, whose HTTP status does not show it.
         record.status = problem?.status ?? response.status
         record.problem = problem
-        if record.requestID == nil, request.asked.isChange {
+        if record.requestID == nil, request.audited.isMutating {
             record.requestID = response.fieldText("Parley-Request-Id").flatMap { RequestID($0) }
         }
         append(record)
@@ -47,7 +47,7 @@ final class AuditRecorder: LoopComponent {
 
     /// Records that the client disconnected. Its write may still be applied.
     private func recordDisconnect(of handle: RequestHandle) {
-        guard let request = inFlight.end(handle), request.asked.isChange else { return }
+        guard let request = inFlight.end(handle), request.audited.isMutating else { return }
         append(makeRecord(of: request))
     }
 
@@ -59,28 +59,28 @@ final class AuditRecorder: LoopComponent {
         append(record)
     }
 
-    private func makeRecord(of request: RequestUnderWay) -> AuditRecord {
-        var record = makeRecord(of: request.asked, from: request.visitor)
-        (record.who, record.requestID) = (request.who, request.id)
+    private func makeRecord(of request: InFlightRequest) -> AuditRecord {
+        var record = makeRecord(of: request.audited, from: request.connectionInfo)
+        (record.principal, record.requestID) = (request.principal, request.id)
         return record
     }
 
-    private func makeRecord(of request: AuditedRequest, from visitor: Visitor) -> AuditRecord {
+    private func makeRecord(of request: AuditedRequest, from connectionInfo: ConnectionInfo) -> AuditRecord {
         var record = AuditRecord(request)
-        (record.time, record.address) = (wall, visitor.address)
-        record.certificate = visitor.certificate?.name
+        (record.time, record.address) = (wall, connectionInfo.address)
+        record.certificate = connectionInfo.certificate?.name
         return record
     }
 
     private func append(_ record: AuditRecord) {
-        auditTrail.note(record)
-        streams.stir(.audit)
+        auditTrail.record(record)
+        streams.wake(.audit)
     }
 
     /// Records the requests that were rejected before their bodies were read.
     private func recordEarlyRejections() {
-        for rejection in gate.takeRefusals() {
-            var record = makeRecord(of: rejection.request, from: rejection.visitor)
+        for rejection in gate.takeRejections() {
+            var record = makeRecord(of: rejection.request, from: rejection.connectionInfo)
             (record.status, record.problem) = (rejection.problem.status, rejection.problem)
             append(record)
         }
@@ -88,11 +88,11 @@ final class AuditRecorder: LoopComponent {
 
     /// Queues this turn's records for the audit file.
     private func flush() {
-        let count = auditTrail.placed
-        auditTrail.endFloods(at: wall)
-        if auditTrail.placed > count { streams.stir(.audit) }
+        let count = auditTrail.lastPosition
+        auditTrail.flushBursts(at: wall)
+        if auditTrail.lastPosition > count { streams.wake(.audit) }
         guard let records = auditTrail.unwritten, !records.isEmpty else { return }
         auditFile?.post(records)
-        auditTrail.wasWritten()
+        auditTrail.markWritten()
     }
 }

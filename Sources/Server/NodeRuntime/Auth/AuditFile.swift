@@ -12,13 +12,13 @@ public struct AuditLog: Sendable {
     /// The path of the file.
     public let path: String
     /// The size in bytes at which the file is rotated.
-    public let bytes: Int
+    public let maxBytes: Int
     /// The number of rotated files to keep. The suffix `.1` marks the newest.
-    public let older: Int
+    public let maxRotatedFiles: Int
 
     /// Creates the settings for an audit log at `path`.
-    public init(path: String, bytes: Int = 64 << 20, older: Int = 4) {
-        (self.path, self.bytes, self.older) = (path, bytes, older)
+    public init(path: String, maxBytes: Int = 64 << 20, maxRotatedFiles: Int = 4) {
+        (self.path, self.maxBytes, self.maxRotatedFiles) = (path, maxBytes, maxRotatedFiles)
     }
 }
 
@@ -43,8 +43,8 @@ final class AuditFile: Sendable {
 
     /// Opens the file and starts the writer thread. Later write errors go to `report`.
     init(
-        _ log: AuditLog, _ api: NativeAPI, capacity: Int = 16_384,
-        report: @escaping @Sendable (NodeNews) -> Void
+        _ log: AuditLog, _ api: HTTPAPI, capacity: Int = 16_384,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
         do throws(SystemError) {
             let file = try OpenAuditFile(log.path)
@@ -62,8 +62,8 @@ final class AuditFile: Sendable {
 
     /// Queues records for writing. Records that do not fit in the queue are counted as lost.
     func post(_ records: [AuditRecord]) {
-        let taken = queue.records.post(contentsOf: records.lazy.map { Command.write($0) })
-        if taken < records.count { queue.lost.add(UInt64(records.count - taken), ordering: .relaxed) }
+        let accepted = queue.records.post(contentsOf: records.lazy.map { Command.write($0) })
+        if accepted < records.count { queue.lost.add(UInt64(records.count - accepted), ordering: .relaxed) }
     }
 
     /// Opens the path again after log rotation. If the queue is full, the next write does that.
@@ -85,10 +85,10 @@ private struct OpenAuditFile: ~Copyable {
         // O_NONBLOCK keeps a pipe without a reader from blocking startup.
         let flags = O_RDWR | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
         let mode = FilePermissions.forFile(at: path)
-        let file = Descriptor(owning: try attempt("open") { Glibc.open(path, flags, mode) })
+        let file = Descriptor(owning: try systemCall("open") { Glibc.open(path, flags, mode) })
         let number = file.number
         var status = stat()
-        try attempt("fstat") { fstat(number, &status) }
+        try systemCall("fstat") { fstat(number, &status) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw SystemError(code: EINVAL, call: "open") }
         guard try file.lock() else { throw SystemError(code: EBUSY, call: "flock") }
         // logrotate may have created it.
@@ -96,7 +96,7 @@ private struct OpenAuditFile: ~Copyable {
         // A process that was killed during a write may have left a partial last line.
         let size = Int64(status.st_size)
         if size > 0, let last = try file.read(at: size - 1, count: 1).first, last != 10 {
-            try attempt("write") { Glibc.write(number, "\n", 1) }
+            try systemCall("write") { Glibc.write(number, "\n", 1) }
         }
         self.file = file
     }
@@ -123,7 +123,7 @@ private struct OpenAuditFile: ~Copyable {
         var written = 0
         do throws(SystemError) {
             while written < lines.count {
-                written += try attempt("write") { [written] in
+                written += try systemCall("write") { [written] in
                     lines[written...].withUnsafeBytes { Glibc.write(number, $0.baseAddress, $0.count) }
                 }
             }
@@ -137,22 +137,22 @@ private struct OpenAuditFile: ~Copyable {
 /// The audit writer thread and its state.
 private struct AuditWriter: ~Copyable {
     /// Lines are written in batches of about this many bytes.
-    private static let pieceBytes = 64 << 10
+    private static let batchBytes = 64 << 10
 
     let log: AuditLog
-    let api: NativeAPI
+    let api: HTTPAPI
     let queue: AuditFile.Queue
-    let report: @Sendable (NodeNews) -> Void
+    let report: @Sendable (NodeLogEvent) -> Void
     private var file: OpenAuditFile?
     private var lines: [UInt8] = []
     private var lineCount: UInt64 = 0
     /// The number of lost records that the file has already reported.
-    private var toldLost: UInt64 = 0
+    private var reportedLost: UInt64 = 0
     private var hasFailed = false
 
     init(
-        log: AuditLog, api: NativeAPI, queue: AuditFile.Queue,
-        report: @escaping @Sendable (NodeNews) -> Void, file: consuming OpenAuditFile
+        log: AuditLog, api: HTTPAPI, queue: AuditFile.Queue,
+        report: @escaping @Sendable (NodeLogEvent) -> Void, file: consuming OpenAuditFile
     ) {
         (self.log, self.api, self.queue, self.report) = (log, api, queue, report)
         self.file = consume file
@@ -168,7 +168,7 @@ private struct AuditWriter: ~Copyable {
                 case .write(let record):
                     lines += api.line(of: record, .lines)
                     lineCount += 1
-                    if lines.count >= Self.pieceBytes { write() }
+                    if lines.count >= Self.batchBytes { write() }
                 case .reopen:
                     write()
                     reopen()
@@ -185,7 +185,7 @@ private struct AuditWriter: ~Copyable {
 
     private mutating func reopen() {
         do throws(SystemError) {
-            try followPath()
+            try reopenIfMoved()
             report(.notice("SIGHUP: reopened the audit log \(log.path)"))
         } catch {
             report(.warning("SIGHUP: cannot reopen the audit log \(log.path): \(error.reason)"))
@@ -199,10 +199,12 @@ private struct AuditWriter: ~Copyable {
             lineCount = 0
         }
         let lost = queue.lost.load(ordering: .relaxed)
-        if lost > toldLost { lines = api.lineOfLost(lost - toldLost, at: Clock.wallTime()) + lines }
+        if lost > reportedLost {
+            lines = api.lostRecordsLine(lost - reportedLost, at: Clock.wallTime()) + lines
+        }
         do throws(SystemError) {
             try append()
-            toldLost = lost
+            reportedLost = lost
             if hasFailed {
                 report(
                     .warning(
@@ -217,7 +219,7 @@ private struct AuditWriter: ~Copyable {
     }
 
     /// Opens the path again if the file was renamed or deleted. After an error the old file stays open.
-    private mutating func followPath() throws(SystemError) {
+    private mutating func reopenIfMoved() throws(SystemError) {
         guard file?.isAt(log.path) != true else { return }
         let opened = try OpenAuditFile(log.path)
         file = consume opened
@@ -225,24 +227,24 @@ private struct AuditWriter: ~Copyable {
 
     private mutating func append() throws(SystemError) {
         do throws(SystemError) {
-            try followPath()
+            try reopenIfMoved()
         } catch {
             // The node may lack permission to create the file. Keep using the renamed file until logrotate
             // creates a new one.
             if error.code == ENOENT || file?.isDeleted == true { file = nil }
-            guard let size = file?.size, size + lines.count <= log.bytes else { throw error }
+            guard let size = file?.size, size + lines.count <= log.maxBytes else { throw error }
         }
-        if let size = file?.size, size > 0, size + lines.count > log.bytes {
+        if let size = file?.size, size > 0, size + lines.count > log.maxBytes {
             file = nil
-            try shift()
-            try followPath()
+            try rotate()
+            try reopenIfMoved()
         }
         try file?.append(lines)
     }
 
     /// Increments the suffix of each rotated file, overwriting the oldest.
-    private func shift() throws(SystemError) {
-        for number in stride(from: log.older - 1, through: 0, by: -1) {
+    private func rotate() throws(SystemError) {
+        for number in stride(from: log.maxRotatedFiles - 1, through: 0, by: -1) {
             let old = number == 0 ? log.path : "\(log.path).\(number)"
             do throws(SystemError) {
                 try Files.rename(old, to: "\(log.path).\(number + 1)")

@@ -4,7 +4,7 @@ import Primitives
 /// authentication may have been enabled, or a token revoked, without the node knowing.
 struct AuthReadiness {
     /// The node's state when a request arrives.
-    struct Situation {
+    struct NodeState {
         var appliedIndex: LogIndex
         var hasLeader: Bool
         /// Whether the data directory was emptied, is an older copy, or has never been complete.
@@ -16,12 +16,12 @@ struct AuthReadiness {
         /// Serve the request, using the node's local copy of users and permissions.
         case serve
         /// Ask the leader for its commit index, and wait at most this long for it.
-        case wait(Instant.Span)
+        case wait(Instant.TimeAmount)
         case reject
     }
 
     /// How long a status request waits for a node that is catching up.
-    static let statusWait = Instant.Span.seconds(1)
+    static let statusWait = Instant.TimeAmount.seconds(1)
 
     private(set) var isConfirmed = false
     /// The applied index at startup, if neither the state nor the rest of the log had any user.
@@ -41,22 +41,22 @@ struct AuthReadiness {
 
     /// Whether the node's state may be served. Without users and without a leader, a restarted node is no
     /// different from a partitioned one.
-    func servesData(_ situation: Situation) -> Bool {
-        isConfirmed || hasPublicCopy(situation) && situation.now >= graceEnd
+    func servesData(_ state: NodeState) -> Bool {
+        isConfirmed || hasPublicCopy(state) && state.now >= graceEnd
     }
 
     /// Decides how to handle a request. `timeout` is nil if the request has already waited.
-    func decide(isNodeStatus: Bool, timeout: Instant.Span?, _ situation: Situation) -> Decision {
-        if servesData(situation) { return .serve }
+    func decide(isNodeStatus: Bool, timeout: Instant.TimeAmount?, _ state: NodeState) -> Decision {
+        if servesData(state) { return .serve }
         if isNodeStatus {
-            guard let timeout, situation.hasLeader else { return .serve }
+            guard let timeout, state.hasLeader else { return .serve }
             return .wait(min(timeout, Self.statusWait))
         }
         guard let timeout else { return .reject }
-        return .wait(hasPublicCopy(situation) ? min(timeout, graceEnd - situation.now) : timeout)
+        return .wait(hasPublicCopy(state) ? min(timeout, graceEnd - state.now) : timeout)
     }
 
-    private func hasPublicCopy(_ situation: Situation) -> Bool {
-        situation.appliedIndex == publicIndex && !situation.hasLeader && !situation.hasLostData
+    private func hasPublicCopy(_ state: NodeState) -> Bool {
+        state.appliedIndex == publicIndex && !state.hasLeader && !state.hasLostData
     }
 }

@@ -14,10 +14,10 @@ import WatchProtocol
 import Watches
 
 /// A request that has not been authorized yet.
-struct Asking {
+struct PendingAuthorization {
     let request: Request
     let plan: Plan
-    let route: RoutePlace
+    let route: RouteIndex
 }
 
 /// Authenticates requests and checks their permissions. The permissions of a write are checked again when it
@@ -26,22 +26,22 @@ final class Authenticator: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let doctor: Doctor
     private let callers: Callers
     private let passwordQueue: Mailbox<PasswordJob?>
-    private let machineToken: MachineToken?
+    private let machineToken: RecoveryToken?
     private let quorum: QuorumMonitor
     private let responder: Responder
     private let permissions: PermissionChecker
     private let rateLimits: RateLimitEnforcer
     /// Continues a request that was authorized after a delay.
-    var onAuthorized: (Asking, RequestHandle) -> Void = { _, _ in }
+    var onAuthorized: (PendingAuthorization, RequestHandle) -> Void = { _, _ in }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, doctor: Doctor, callers: Callers, passwordQueue: Mailbox<PasswordJob?>,
-        machineToken: MachineToken?, quorum: QuorumMonitor, responder: Responder,
+        inFlight: InFlightRequests, doctor: Doctor, callers: Callers, passwordQueue: Mailbox<PasswordJob?>,
+        machineToken: RecoveryToken?, quorum: QuorumMonitor, responder: Responder,
         permissions: PermissionChecker, rateLimits: RateLimitEnforcer
     ) {
         self.environment = environment
@@ -60,28 +60,28 @@ final class Authenticator: EnvironmentAccess {
 
     /// Whether a request may go on; else it was refused, or goes on later. `isFresh` says that this node
     /// knows of every user and right that there was when the request came.
-    func authorize(_ pending: Asking, on handle: RequestHandle, isFresh: Bool = false) -> Bool {
-        guard core.node.replica.keyspace.access.isEnabled || pending.route.entry.isAboutAccess,
+    func authorize(_ pending: PendingAuthorization, on handle: RequestHandle, isFresh: Bool = false) -> Bool {
+        guard core.node.replica.keyspace.access.isEnabled || pending.route.entry.isAuthRoute,
             let required = requiredPermissions(of: pending.request, pending.plan, pending.route)
         else { return true }
         switch responder.api.credentials(of: pending.request, on: pending.route) {
         case .none:
-            guard let name = certifiedName(of: transport.visitor(of: handle)),
+            guard let name = certifiedName(of: transport.connectionInfo(of: handle)),
                 core.node.replica.keyspace.access.users[name] != nil
             else {
                 let reason =
-                    transport.visitor(of: handle).certificate == nil
+                    transport.connectionInfo(of: handle).certificate == nil
                     ? "the request has no credentials"
                     : "the request has no token, and its client certificate does not name a user"
                 return deny(pending, Self.unauthenticated(reason), on: handle)
             }
-            inFlight.note(Principal(user: name), on: handle)
+            inFlight.record(Principal(user: name), on: handle)
             return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
-        case .unreadable:
+        case .malformed:
             let reason = "the Authorization header must be a Bearer token or Basic credentials"
             return deny(pending, Self.unauthenticated(reason), on: handle)
-        case .token(MachineToken.id, let secret):
-            guard machineToken?.isRight(secret) == true else {
+        case .token(RecoveryToken.id, let secret):
+            guard machineToken?.matches(secret) == true else {
                 let problem = Self.unauthenticated(
                     "the recovery token is from another node, or from before this node restarted")
                 return deny(pending, problem, on: handle)
@@ -89,12 +89,12 @@ final class Authenticator: EnvironmentAccess {
             guard let name = core.node.replica.keyspace.access.firstAdministrator else {
                 return deny(pending, Problem(.noAdministrator), on: handle, isFresh: isFresh)
             }
-            inFlight.note(Principal(user: name, token: MachineToken.id), on: handle)
+            inFlight.record(Principal(user: name, token: RecoveryToken.id), on: handle)
             return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
         case .token(let id, let secret):
             let token = core.node.replica.keyspace.access.tokens[id]
-            if let token { inFlight.note(Principal(user: token.user, token: id), on: handle) }
-            guard let token, Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes) else {
+            if let token { inFlight.record(Principal(user: token.user, token: id), on: handle) }
+            guard let token, Crypto.constantTimeEquals(Crypto.digest(secret.bytes), token.digest.bytes) else {
                 let problem = Self.unauthenticated("the token is unknown, revoked or expired")
                 return deny(pending, problem, on: handle, isFresh: isFresh)
             }
@@ -103,10 +103,10 @@ final class Authenticator: EnvironmentAccess {
         case .password(let user, let password):
             // An unknown name is not logged, because it may be a password typed into the wrong field.
             if core.node.replica.keyspace.access.users[user] != nil {
-                inFlight.note(Principal(user: user), on: handle)
+                inFlight.record(Principal(user: user), on: handle)
             }
             let storedHash = core.node.replica.keyspace.access.users[user]?.password
-            guard callers.passwords.isRight(user, password, storedHash, at: now) else {
+            guard callers.passwords.isVerified(user, password, storedHash, at: now) else {
                 if isFresh {
                     verifyPassword(password, of: user, pending, on: handle)
                 } else {
@@ -119,16 +119,18 @@ final class Authenticator: EnvironmentAccess {
     }
 
     func authorize(
-        _ principal: Principal, _ required: [Need], _ pending: Asking, on handle: RequestHandle,
+        _ principal: Principal, _ required: [RequiredPermission], _ pending: PendingAuthorization,
+        on handle: RequestHandle,
         isFresh: Bool
     ) -> Bool {
-        let known = KnownPrincipal(principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
-        if let rejection = known.judge.refusal(of: required) {
-            return deny(pending, NativeAPI.problem(rejection), on: handle, isFresh: isFresh)
+        let known = ResolvedPrincipal(
+            principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
+        if let rejection = known.authorizer.rejection(of: required) {
+            return deny(pending, HTTPAPI.problem(rejection), on: handle, isFresh: isFresh)
         }
         permissions.setCaller(known, required, on: handle)
         if principal.token != nil, let field = pending.request.field("authorization") {
-            callers.remember(field, of: known, on: handle)
+            callers.cache(field, of: known, on: handle)
         }
         return true
     }
@@ -136,34 +138,37 @@ final class Authenticator: EnvironmentAccess {
     /// The fast path for a request with the same token as the previous one, while permissions are unchanged.
     /// Returns false, with no side effects, if it does not apply.
     func authorizeCached(
-        _ request: Request, _ plan: Plan, _ route: RoutePlace, on handle: RequestHandle
+        _ request: Request, _ plan: Plan, _ route: RouteIndex, on handle: RequestHandle
     ) -> Bool {
         guard core.node.replica.keyspace.access.isEnabled, let field = request.field("authorization"),
-            let known = callers.sender(of: field, on: handle), permissions.isCurrent(known),
+            let known = callers.cachedPrincipal(of: field, on: handle), permissions.isCurrent(known),
             let required = requiredPermissions(of: request, plan, route),
-            known.judge.refusal(of: required) == nil
+            known.authorizer.rejection(of: required) == nil
         else { return false }
-        inFlight.note(known.who, on: handle)
+        inFlight.record(known.principal, on: handle)
         permissions.setCaller(known, required, on: handle)
         return true
     }
 
-    func requiredPermissions(of request: Request, _ plan: Plan, _ route: RoutePlace) -> [Need]? {
-        if request.method == .head, NativeAPI.isPublic(.head, route) { return nil }
-        return responder.api.needs(of: request, plan, on: route) { core.node.replica.keyspace.task($0)?.kind }
+    func requiredPermissions(of request: Request, _ plan: Plan, _ route: RouteIndex) -> [RequiredPermission]?
+    {
+        if request.method == .head, HTTPAPI.isPublic(.head, route) { return nil }
+        return responder.api.requiredPermissions(of: request, plan, on: route) {
+            core.node.replica.keyspace.task($0)?.kind
+        }
     }
 
     /// Rejects a request, but only after this node has applied every auth change committed before the request
     /// arrived, so that a permission just granted through another node is honoured. Always returns false.
     private func deny(
-        _ pending: Asking, _ problem: Problem, on handle: RequestHandle, isFresh: Bool = true
+        _ pending: PendingAuthorization, _ problem: Problem, on handle: RequestHandle, isFresh: Bool = true
     ) -> Bool {
         if isFresh {
             // A client that lacks a permission is still authenticated.
-            let principal = problem.code == .permissionDenied ? inFlight[handle]?.who : nil
+            let principal = problem.code == .permissionDenied ? inFlight[handle]?.principal : nil
             guard rateLimits.admit(pending.request, on: nil, by: principal, handle) else { return false }
             let traits = responder.api.traits(of: pending.request)
-            doctor.refused(problem.code, at: now)
+            doctor.recordRejection(problem.code, at: now)
             responder.send(
                 handle, responder.api.problem(problem, traits: traits, context: core.responseContext()))
         } else {
@@ -172,17 +177,18 @@ final class Authenticator: EnvironmentAccess {
         return false
     }
 
-    private func retryAfterReadIndex(_ pending: Asking, _ handle: RequestHandle) {
-        let token = core.pending.insert(.asking(handle, pending))
+    private func retryAfterReadIndex(_ pending: PendingAuthorization, _ handle: RequestHandle) {
+        let token = core.pending.insert(.authorizing(handle, pending))
         core.step(.read(token: token, deadline: now + .seconds(5)))
     }
 
     /// Authorizes a request again after the node has caught up. If it could not catch up, it uses its local
     /// state.
-    func retry(_ pending: Asking, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
+    func retry(_ pending: PendingAuthorization, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
         guard transport.isWaiting(handle),
             permissions.knowsAuthState || allowsBeforeCatchUp(pending, on: handle, after: failure),
-            !core.node.replica.keyspace.access.isFounded || authorize(pending, on: handle, isFresh: true),
+            !core.node.replica.keyspace.access.isBootstrapped
+                || authorize(pending, on: handle, isFresh: true),
             rateLimits.admit(pending.request, on: pending.route, handle)
         else { return }
         onAuthorized(pending, handle)
@@ -192,27 +198,28 @@ final class Authenticator: EnvironmentAccess {
 
     /// Starts a password check. The request resumes when it finishes.
     private func verifyPassword(
-        _ password: Sealed, of user: String, _ pending: Asking, on handle: RequestHandle
+        _ password: Redacted, of user: String, _ pending: PendingAuthorization, on handle: RequestHandle
     ) {
         let storedHash = core.node.replica.keyspace.access.users[user]?.password
-        let ticket = core.pending.insert(.asking(handle, pending))
-        let attempt = callers.passwords.show(
-            user, password, storedHash, from: transport.visitor(of: handle).address, ticket: ticket, at: now)
+        let ticket = core.pending.insert(.authorizing(handle, pending))
+        let attempt = callers.passwords.beginAttempt(
+            user, password, storedHash, from: transport.connectionInfo(of: handle).address, ticket: ticket,
+            at: now)
         let decoy = callers.passwords.decoy
         switch attempt {
-        case .underWay, .right: return
-        case .tooMany: break
+        case .inProgress, .verified: return
+        case .rateLimited: break
         case .new:
-            let known = storedHash.flatMap { PasswordForm(String(decoding: $0.bytes, as: UTF8.self)) }
-            let job = PasswordJob(ticket: ticket, password: password, form: known ?? decoy)
+            let known = storedHash.flatMap { PasswordHash(String(decoding: $0.bytes, as: UTF8.self)) }
+            let job = PasswordJob(ticket: ticket, password: password, storedHash: known ?? decoy)
             if passwordQueue.post(job) { return }
-            _ = callers.passwords.end(ticket, isRight: false, at: now)
+            _ = callers.passwords.finishCheck(ticket, isCorrect: false, at: now)
         }
         _ = core.pending.remove(ticket)
         let detail =
-            attempt == .tooMany
+            attempt == .rateLimited
             ? """
-            \(KnownPasswords.mostFailures) wrong passwords were sent for this user within a minute; try \
+            \(PasswordCache.maxFailures) wrong passwords were sent for this user within a minute; try \
             again later
             """
             : "too many passwords are being checked"
@@ -220,14 +227,14 @@ final class Authenticator: EnvironmentAccess {
     }
 
     /// Handles the result of hashing a password.
-    func finishHashing(_ result: PasswordResult, write: (SecretPlan, Sealed, RequestHandle) -> Void) {
+    func finishHashing(_ result: PasswordResult, write: (SecretPlan, Redacted, RequestHandle) -> Void) {
         if let warning = result.warning { report(.warning(warning)) }
-        let tickets = callers.passwords.end(result.ticket, isRight: result.isRight, at: now)
+        let tickets = callers.passwords.finishCheck(result.ticket, isCorrect: result.succeeded, at: now)
         for ticket in tickets.isEmpty ? [result.ticket] : tickets {
             switch core.pending.remove(ticket) {
-            case .asking(let handle, let pending):
+            case .authorizing(let handle, let pending):
                 guard transport.isWaiting(handle) else { continue }
-                if result.isRight {
+                if result.succeeded {
                     retry(pending, on: handle)
                 } else {
                     let problem = Self.unauthenticated("there is no such user, or the password is wrong")
@@ -246,8 +253,8 @@ final class Authenticator: EnvironmentAccess {
 
     /// Returns the user name in the client's certificate. A node's certificate never identifies a user, even
     /// one with the same name.
-    private func certifiedName(of visitor: Visitor) -> String? {
-        guard let certificate = visitor.certificate, !certificate.isNode else {
+    private func certifiedName(of connectionInfo: ConnectionInfo) -> String? {
+        guard let certificate = connectionInfo.certificate, !certificate.isNode else {
             return nil
         }
         return certificate.name
@@ -255,33 +262,35 @@ final class Authenticator: EnvironmentAccess {
 
     /// Returns the user that a request's headers authenticate, if that can be determined without hashing a
     /// password.
-    func principal(inHeadOf request: Request, from visitor: Visitor) -> Principal? {
+    func principal(inHeadOf request: Request, from connectionInfo: ConnectionInfo) -> Principal? {
         let access = core.node.replica.keyspace.access
         switch responder.api.credentials(inHeadOf: request) {
-        case .unreadable: return nil
+        case .malformed: return nil
         case .none:
-            return certifiedName(of: visitor).flatMap { access.users[$0] }.map { Principal(user: $0.name) }
-        case .token(MachineToken.id, let secret):
-            guard machineToken?.isRight(secret) == true else { return nil }
+            return certifiedName(of: connectionInfo).flatMap { access.users[$0] }.map {
+                Principal(user: $0.name)
+            }
+        case .token(RecoveryToken.id, let secret):
+            guard machineToken?.matches(secret) == true else { return nil }
             return access.firstAdministrator.map { Principal(user: $0) }
         case .token(let id, let secret):
             guard let token = access.tokens[id],
-                Secret.isSame(Secret.digest(secret.bytes), token.digest.bytes)
+                Crypto.constantTimeEquals(Crypto.digest(secret.bytes), token.digest.bytes)
             else { return nil }
             return Principal(user: token.user, token: id)
         case .password(let user, let password):
-            let isRight = callers.passwords.isRight(user, password, access.users[user]?.password, at: now)
-            return isRight ? Principal(user: user) : nil
+            let isValid = callers.passwords.isVerified(user, password, access.users[user]?.password, at: now)
+            return isValid ? Principal(user: user) : nil
         }
     }
 
     /// Returns whether a request may proceed although the node does not know the auth state; if not, it was
     /// rejected or will resume later. `failure` is the error from an earlier attempt to reach the leader.
     func allowsBeforeCatchUp(
-        _ pending: Asking, on handle: RequestHandle, after failure: ProblemCode? = nil
+        _ pending: PendingAuthorization, on handle: RequestHandle, after failure: ProblemCode? = nil
     ) -> Bool {
         let request = pending.request
-        if NativeAPI.isPublic(request.method, pending.route) || hasRecoveryToken(request) { return true }
+        if HTTPAPI.isPublic(request.method, pending.route) || hasRecoveryToken(request) { return true }
         let mayWait = failure == nil && !core.node.isRemoved
         let decision = callers.readiness.decide(
             isNodeStatus: pending.plan.isNodeStatus,
@@ -290,7 +299,8 @@ final class Authenticator: EnvironmentAccess {
         switch decision {
         case .serve where environment.failure == nil: return true
         case .wait(let timeout):
-            core.step(.read(token: core.pending.insert(.asking(handle, pending)), deadline: now + timeout))
+            core.step(
+                .read(token: core.pending.insert(.authorizing(handle, pending)), deadline: now + timeout))
         case .serve, .reject:
             let code = failure ?? .noLeader
             let rule = "this node serves no data until it has caught up with a leader after its start"
@@ -302,9 +312,9 @@ final class Authenticator: EnvironmentAccess {
 
     /// A client that can read the data directory has the node's state anyway.
     private func hasRecoveryToken(_ request: Request) -> Bool {
-        guard case .token(MachineToken.id, let secret) = responder.api.credentials(inHeadOf: request) else {
+        guard case .token(RecoveryToken.id, let secret) = responder.api.credentials(inHeadOf: request) else {
             return false
         }
-        return machineToken?.isRight(secret) == true
+        return machineToken?.matches(secret) == true
     }
 }

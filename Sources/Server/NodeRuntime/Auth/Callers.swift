@@ -7,21 +7,21 @@ import Store
 /// The caller of a request in flight, and the permissions that it must keep until the request ends.
 struct Caller {
     /// The principal and its permissions when the request arrived.
-    let known: KnownPrincipal
-    var needs: [Need]
+    let resolved: ResolvedPrincipal
+    var requiredPermissions: [RequiredPermission]
     /// The keys to which a watch or long listing was restricted, and the permission that selected them.
-    var sight: (keys: Sight, right: Right)?
+    var visibleRanges: (keys: ReadableRanges, right: Permission)?
 
-    var who: Principal { known.who }
+    var principal: Principal { resolved.principal }
 }
 
 /// A verified `Authorization` value and its principal.
-private final class GoodToken {
-    let field: Sealed
-    let known: KnownPrincipal
+private final class VerifiedToken {
+    let header: Redacted
+    let resolved: ResolvedPrincipal
 
-    init(_ field: ArraySlice<UInt8>, _ known: KnownPrincipal) {
-        (self.field, self.known) = (Sealed(Array(field)), known)
+    init(_ header: ArraySlice<UInt8>, _ resolved: ResolvedPrincipal) {
+        (self.header, self.resolved) = (Redacted(Array(header)), resolved)
     }
 }
 
@@ -29,17 +29,17 @@ private final class GoodToken {
 final class Callers {
     private var bySlot: [(generation: UInt32, caller: Caller)?] = []
     /// The last verified token of each slot.
-    private var tokens: [GoodToken?] = []
+    private var tokens: [VerifiedToken?] = []
     /// The same tokens by principal, since permissions last changed. A client has many connections, and one
     /// shared copy stays in the CPU cache.
-    private var shared: [Principal: GoodToken] = [:]
+    private var shared: [Principal: VerifiedToken] = [:]
     /// The version of the auth state against which the callers were last checked.
     var version: UInt64 = 0 {
         didSet { if version != oldValue { shared = [:] } }
     }
     /// The earliest expiry of any caller's token.
-    var nextEnd = Instant.never
-    var passwords = KnownPasswords()
+    var nextExpiry = Instant.never
+    var passwords = PasswordCache()
     /// Whether the node's copy of users and permissions can be relied on.
     var readiness = AuthReadiness()
 
@@ -54,8 +54,8 @@ final class Callers {
     }
 
     /// Returns the principal of the request in flight on a connection.
-    func known(on handle: RequestHandle) -> KnownPrincipal? {
-        has(handle) ? bySlot[Int(handle.slot)]?.caller.known : nil
+    func resolvedPrincipal(on handle: RequestHandle) -> ResolvedPrincipal? {
+        has(handle) ? bySlot[Int(handle.slot)]?.caller.resolved : nil
     }
 
     private func has(_ handle: RequestHandle) -> Bool {
@@ -63,19 +63,19 @@ final class Callers {
     }
 
     /// Caches the principal that the token in this `Authorization` value authenticated.
-    func remember(_ field: ArraySlice<UInt8>, of known: KnownPrincipal, on handle: RequestHandle) {
-        let isShared = shared[known.who].map {
-            $0.known.version == known.version && Secret.isSame(field, $0.field.bytes)
+    func cache(_ header: ArraySlice<UInt8>, of resolved: ResolvedPrincipal, on handle: RequestHandle) {
+        let isShared = shared[resolved.principal].map {
+            $0.resolved.version == resolved.version && Crypto.constantTimeEquals(header, $0.header.bytes)
         }
-        if isShared != true { shared[known.who] = GoodToken(field, known) }
+        if isShared != true { shared[resolved.principal] = VerifiedToken(header, resolved) }
         while tokens.count <= handle.slot { tokens.append(nil) }
-        tokens[Int(handle.slot)] = shared[known.who]
+        tokens[Int(handle.slot)] = shared[resolved.principal]
     }
 
     /// Returns the cached principal if the connection last sent the same `Authorization` value. The
     /// comparison takes constant time, because a proxy sends many clients' tokens over one connection.
-    func sender(of field: ArraySlice<UInt8>, on handle: RequestHandle) -> KnownPrincipal? {
+    func cachedPrincipal(of header: ArraySlice<UInt8>, on handle: RequestHandle) -> ResolvedPrincipal? {
         guard handle.slot < tokens.count, let last = tokens[Int(handle.slot)] else { return nil }
-        return Secret.isSame(field, last.field.bytes) ? last.known : nil
+        return Crypto.constantTimeEquals(header, last.header.bytes) ? last.resolved : nil
     }
 }

@@ -37,28 +37,30 @@ final class CredentialIssuer: EnvironmentAccess {
         }
         // An anonymous request can only be an attempt to create the first user. If one exists, reject it
         // without hashing.
-        if core.node.replica.keyspace.access.isFounded, callers[handle] == nil {
+        if core.node.replica.keyspace.access.isBootstrapped, callers[handle] == nil {
             return responder.send(
                 handle,
                 responder.api.problem(
-                    NativeAPI.problem(AccessRefusal.founded), traits: plan.traits,
+                    HTTPAPI.problem(AccessRejection.alreadyBootstrapped), traits: plan.traits,
                     context: core.responseContext())
             )
         }
         guard let password = plan.password else { return commit(plan, nil, on: handle) }
         let ticket = core.pending.insert(.secret(handle, plan))
-        guard !passwordQueue.post(PasswordJob(ticket: ticket, password: password, form: nil)) else { return }
+        guard !passwordQueue.post(PasswordJob(ticket: ticket, password: password, storedHash: nil)) else {
+            return
+        }
         _ = core.pending.remove(ticket)
         responder.reject(handle, .rateLimited, plan.traits, detail: "too many passwords are being checked")
     }
 
-    func commit(_ plan: SecretPlan, _ hash: Sealed?, on handle: RequestHandle) {
+    func commit(_ plan: SecretPlan, _ hash: Redacted?, on handle: RequestHandle) {
         var secrets = SecretPlan.Secrets()
-        (secrets.caller, secrets.password) = (callers[handle]?.who, hash)
-        if plan.makesToken {
-            let secret = hexadecimal(Secret.random(24))
+        (secrets.caller, secrets.password) = (callers[handle]?.principal, hash)
+        if plan.createsToken {
+            let secret = hexadecimal(Crypto.random(24))
             secrets.token = (
-                hexadecimal(Secret.random(8)), secret, Sealed(Secret.digest(Array(secret.utf8)))
+                hexadecimal(Crypto.random(8)), secret, Redacted(Crypto.digest(Array(secret.utf8)))
             )
         }
         do throws(Problem) {

@@ -39,7 +39,7 @@ final class LargeBodyScreen: LoopComponent {
     private func screen() {
         for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
             // The token may have been created a moment ago through another node.
-            core.step(.read(token: core.pending.insert(.arriving(connection)), deadline: now + .seconds(5)))
+            core.step(.read(token: core.pending.insert(.largeBody(connection)), deadline: now + .seconds(5)))
         }
     }
 
@@ -51,8 +51,9 @@ final class LargeBodyScreen: LoopComponent {
             traits: responder.api.traits(of: head), context: core.responseContext())
         let route = responder.api.planAndRoute(for: head, defersBody: false).route
         let audited = route.map { AuditedRequest.of(head, .deferred($0), on: $0) } ?? AuditedRequest(head)
-        let request = RequestUnderWay(asked: audited, visitor: http.visitor(on: connection), began: now)
-        doctor.refused(.unauthenticated, at: now)
+        let request = InFlightRequest(
+            audited: audited, connectionInfo: http.connectionInfo(on: connection), startedAt: now)
+        doctor.recordRejection(.unauthenticated, at: now)
         responder.recordResponse(to: request, response)
         http.rejectArriving(on: connection, response)
     }
@@ -63,6 +64,7 @@ final class LargeBodyScreen: LoopComponent {
         else { return nil }
         // A password is hashed once the request is complete.
         if case .password = responder.api.credentials(inHeadOf: head) { return nil }
-        return authenticator.principal(inHeadOf: head, from: http.visitor(on: connection)) == nil ? head : nil
+        return authenticator.principal(inHeadOf: head, from: http.connectionInfo(on: connection)) == nil
+            ? head : nil
     }
 }

@@ -9,17 +9,17 @@ import Store
 struct PasswordJob: Sendable {
     /// Identifies the request that waits for the result.
     let ticket: UInt64
-    let password: Sealed
+    let password: Redacted
     /// The stored hash to verify against; nil to hash a new password.
-    let form: PasswordForm?
+    let storedHash: PasswordHash?
 }
 
 struct PasswordResult: Sendable {
     let ticket: UInt64
     /// Whether the password matched, or the new hash was computed.
-    let isRight: Bool
+    let succeeded: Bool
     /// The hash of a new password.
-    var hash: Sealed?
+    var hash: Redacted?
     /// For the node's log: why the password could not be checked.
     var warning: String?
 }
@@ -55,24 +55,27 @@ struct PasswordLoop: ~Copyable {
     }
 
     static func result(of job: PasswordJob, maxMemory: Int = .max) -> PasswordResult {
-        if let stored = job.form, stored.memoryBytes > maxMemory {
+        if let stored = job.storedHash, stored.memoryBytes > maxMemory {
             // Takes as long as any wrong password, so that the response reveals nothing about the user.
-            _ = result(of: PasswordJob(ticket: job.ticket, password: job.password, form: nil))
+            _ = result(of: PasswordJob(ticket: job.ticket, password: job.password, storedHash: nil))
             let warning =
                 "rejected a password unchecked: its stored hash takes \(stored.memoryBytes >> 20) MiB, and "
                 + "--memory-limit allows \(maxMemory >> 20) MiB; set a new password for the user "
                 + "(parley audit shows which)"
-            return PasswordResult(ticket: job.ticket, isRight: false, warning: warning)
+            return PasswordResult(ticket: job.ticket, succeeded: false, warning: warning)
         }
-        var form = job.form ?? PasswordForm(salt: Secret.random(16), hash: [])
-        let hash = Secret.scrypt(
-            job.password.bytes, salt: form.salt, cost: form.cost, blocks: form.blocks, lanes: form.lanes,
-            count: job.form?.hash.count ?? 32)
-        guard let hash else { return PasswordResult(ticket: job.ticket, isRight: false) }
-        guard job.form == nil else {
-            return PasswordResult(ticket: job.ticket, isRight: Secret.isSame(hash, form.hash))
+        var parameters = job.storedHash ?? PasswordHash(salt: Crypto.random(16), hash: [])
+        let hash = Crypto.scrypt(
+            job.password.bytes, salt: parameters.salt, cost: parameters.cost, blocks: parameters.blockSize,
+            lanes: parameters.parallelism,
+            count: job.storedHash?.hash.count ?? 32)
+        guard let hash else { return PasswordResult(ticket: job.ticket, succeeded: false) }
+        guard job.storedHash == nil else {
+            return PasswordResult(
+                ticket: job.ticket, succeeded: Crypto.constantTimeEquals(hash, parameters.hash))
         }
-        form.hash = hash
-        return PasswordResult(ticket: job.ticket, isRight: true, hash: Sealed(Array(form.text.utf8)))
+        parameters.hash = hash
+        return PasswordResult(
+            ticket: job.ticket, succeeded: true, hash: Redacted(Array(parameters.text.utf8)))
     }
 }

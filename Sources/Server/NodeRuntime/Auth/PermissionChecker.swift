@@ -15,10 +15,10 @@ import Watches
 final class PermissionChecker: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let callers: Callers
 
-    init(environment: NodeEnvironment, core: ReplicaCore, inFlight: RequestsUnderWay, callers: Callers) {
+    init(environment: NodeEnvironment, core: ReplicaCore, inFlight: InFlightRequests, callers: Callers) {
         self.environment = environment
         self.core = core
         self.inFlight = inFlight
@@ -30,43 +30,43 @@ final class PermissionChecker: LoopComponent {
     }
 
     /// Why a connection may no longer keep its lease alive; nil if it may.
-    func denial(ofLease lease: String, on handle: RequestHandle) -> AccessRefusal? {
+    func denial(ofLease lease: String, on handle: RequestHandle) -> AccessRejection? {
         guard let caller = leaseCaller(on: handle) else { return nil }
-        let authorizer = authorizer(caller.who)
-        return authorizer.refusal(
-            of: core.node.replica.keyspace.needs(to: .acquire, lease: lease, by: authorizer))
+        let authorizer = authorizer(caller.principal)
+        return authorizer.rejection(
+            of: core.node.replica.keyspace.requiredPermissions(to: .acquire, lease: lease, by: authorizer))
     }
 
-    func setCaller(_ known: KnownPrincipal, _ required: [Need], on handle: RequestHandle) {
-        callers[handle] = Caller(known: known, needs: required)
+    func setCaller(_ known: ResolvedPrincipal, _ required: [RequiredPermission], on handle: RequestHandle) {
+        callers[handle] = Caller(resolved: known, requiredPermissions: required)
         scheduleExpiry(of: known)
     }
 
-    func isCurrent(_ known: KnownPrincipal) -> Bool {
-        known.holds(in: core.node.replica.keyspace.access.version, at: authTime)
+    func isCurrent(_ known: ResolvedPrincipal) -> Bool {
+        known.isCurrent(in: core.node.replica.keyspace.access.version, at: authTime)
     }
 
     /// Returns the reason why the caller's request is no longer allowed, or nil if it still is.
-    func rejection(of caller: Caller) -> AccessRefusal? {
-        let now = KnownPrincipal(caller.who, in: core.node.replica.keyspace.access, at: authTime)
-        guard now.passwordNumber == caller.known.passwordNumber else { return .unknownPrincipal }
-        return now.judge.refusal(of: caller.needs)
+    func rejection(of caller: Caller) -> AccessRejection? {
+        let now = ResolvedPrincipal(caller.principal, in: core.node.replica.keyspace.access, at: authTime)
+        guard now.passwordVersion == caller.resolved.passwordVersion else { return .unknownPrincipal }
+        return now.authorizer.rejection(of: caller.requiredPermissions)
     }
 
     /// The time against which token expiry is checked. The log's time may be behind the node's clock.
     var authTime: WallTime { max(core.node.replica.keyspace.lastTime, wall) }
 
     /// Returns an authorizer with the principal's current permissions.
-    func authorizer(_ principal: Principal) -> Judge {
-        core.node.replica.keyspace.access.judge(principal, at: authTime)
+    func authorizer(_ principal: Principal) -> Authorizer {
+        core.node.replica.keyspace.access.authorizer(principal, at: authTime)
     }
 
     /// Sets a write's principal: the connection's caller if it is authenticated, or this node if there is no
     /// connection.
     func sign(_ write: inout Write, on handle: RequestHandle?) {
-        if let handle, let known = callers.known(on: handle) {
+        if let handle, let known = callers.resolvedPrincipal(on: handle) {
             write.principal = known.text
-            write.operation = write.operation.claimed(by: known.who)
+            write.operation = write.operation.scoped(by: known.principal)
         } else if handle == nil, core.node.replica.keyspace.agreedLevel >= .users {
             write.principal = Principal.node.text
         }
@@ -75,21 +75,23 @@ final class PermissionChecker: LoopComponent {
     /// Returns the part of the state that the connection's caller may see.
     func visibleKeyspace(on handle: RequestHandle) -> Keyspace {
         guard let caller = callers[handle] else { return core.node.replica.keyspace }
-        let permission: Right = caller.needs.first?.right == .watch ? .watch : .read
-        return core.node.replica.keyspace.seen(by: caller.who, with: permission)
+        let permission: Permission = caller.requiredPermissions.first?.permission == .watch ? .watch : .read
+        return core.node.replica.keyspace.restricted(to: caller.principal, with: permission)
     }
 
     /// Restricts a watch to the keys that its caller may see.
     func restrict(_ request: inout WatchRequest, on handle: RequestHandle) {
         guard let caller = callers[handle] else {
-            let required = request.filter.parts.map { Need(.watch, .kv, .all($0.range)) }
-            inFlight.last(on: handle)?.unfilteredNeeds = required
+            let required = request.filter.parts.map { RequiredPermission(.watch, .kv, .all($0.range)) }
+            inFlight.last(on: handle)?.unfilteredPermissions = required
             return
         }
-        let visibleRanges = core.node.replica.keyspace.sight(of: caller.who, with: .watch)
-        callers[handle]?.sight = (visibleRanges, .watch)
+        let visibleRanges = core.node.replica.keyspace.readableRanges(of: caller.principal, with: .watch)
+        callers[handle]?.visibleRanges = (visibleRanges, .watch)
         guard visibleRanges != .everything else { return }
-        for index in request.filter.parts.indices { request.filter.parts[index].sight = visibleRanges }
+        for index in request.filter.parts.indices {
+            request.filter.parts[index].readableRanges = visibleRanges
+        }
     }
 
     /// Records the keys visible to a read whose response outlasts this turn.
@@ -97,45 +99,50 @@ final class PermissionChecker: LoopComponent {
         guard let caller = callers[handle] else {
             var range = KeyRange.all
             if case .range(let query) = plan.target { range = query.range }
-            inFlight.last(on: handle)?.unfilteredNeeds = [Need(.read, .kv, .all(range))]
+            inFlight.last(on: handle)?.unfilteredPermissions = [RequiredPermission(.read, .kv, .all(range))]
             return
         }
-        callers[handle]?.sight = (core.node.replica.keyspace.sight(of: caller.who, with: .read), .read)
+        callers[handle]?.visibleRanges = (
+            core.node.replica.keyspace.readableRanges(of: caller.principal, with: .read), .read
+        )
     }
 
-    func scheduleExpiry(of known: KnownPrincipal) {
-        guard let end = known.end else { return }
+    func scheduleExpiry(of known: ResolvedPrincipal) {
+        guard let end = known.expiresAt else { return }
         let left = min(max(0, end.milliseconds - wall.milliseconds), 86_400_000)
-        callers.nextEnd = min(callers.nextEnd, now + .milliseconds(Int(left)))
+        callers.nextExpiry = min(callers.nextExpiry, now + .milliseconds(Int(left)))
     }
 
     /// The user that sent the request in flight on a connection; nil while authentication is off.
-    func user(on handle: RequestHandle) -> String? { callers.known(on: handle)?.who.user }
+    func user(on handle: RequestHandle) -> String? { callers.resolvedPrincipal(on: handle)?.principal.user }
 
     /// The caller with its current permissions; nil while authentication is off. An anonymous request from
     /// before it was enabled has no permissions.
-    func reader(on handle: RequestHandle) -> Judge? {
+    func reader(on handle: RequestHandle) -> Authorizer? {
         guard core.node.replica.keyspace.access.isEnabled else { return nil }
-        return authorizer(callers.known(on: handle)?.who ?? Principal(user: ""))
+        return authorizer(callers.resolvedPrincipal(on: handle)?.principal ?? Principal(user: ""))
     }
 
     /// Whether the caller currently has a permission. Always true while authentication is off.
-    func allows(_ need: Need, on handle: RequestHandle) -> Bool {
-        reader(on: handle)?.allows(need) ?? true
+    func allows(_ permission: RequiredPermission, on handle: RequestHandle) -> Bool {
+        reader(on: handle)?.allows(permission) ?? true
     }
 
     /// Returns the caller of a lease route, which only requires the permission on at least one lease.
     private func leaseCaller(on handle: RequestHandle) -> Caller? {
-        callers[handle].flatMap { $0.needs == [Need(.acquire, .leases, .some)] ? $0 : nil }
+        callers[handle].flatMap {
+            $0.requiredPermissions == [RequiredPermission(.acquire, .leases, .some)] ? $0 : nil
+        }
     }
 
     /// Why the node may not end a hold with this command on behalf of its client; nil if it may. It uses the
     /// permissions from the request's start, so that a lease is still revoked when its holder's token
     /// expires.
-    func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRefusal? {
-        guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.known.judge
+    func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRejection? {
+        guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.resolved.authorizer
         else { return nil }
-        return action.value.needs(in: core.node.replica.keyspace, by: authorizer).flatMap(authorizer.refusal)
+        return action.value.requiredPermissions(in: core.node.replica.keyspace, by: authorizer).flatMap(
+            authorizer.rejection)
     }
 
     /// Called before the first turn, while the state is what the data directory holds.
@@ -158,7 +165,7 @@ final class PermissionChecker: LoopComponent {
     /// Whether diagnostics may include client data.
     var servesData: Bool { knowsAuthState || callers.readiness.servesData(situation) }
 
-    var situation: AuthReadiness.Situation {
+    var situation: AuthReadiness.NodeState {
         .init(
             appliedIndex: core.node.replica.keyspace.appliedIndex,
             hasLeader: core.node.replica.raft.leader != nil,

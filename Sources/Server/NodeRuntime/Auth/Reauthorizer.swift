@@ -14,7 +14,7 @@ final class Reauthorizer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let streams: Streams
     private let waiters: Waiters
     private let callers: Callers
@@ -29,7 +29,7 @@ final class Reauthorizer: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, streams: Streams, waiters: Waiters, callers: Callers,
+        inFlight: InFlightRequests, streams: Streams, waiters: Waiters, callers: Callers,
         auditor: AuditRecorder, responder: Responder, permissions: PermissionChecker,
         submitter: CommandSubmitter, longPolls: LongPollManager, watches: WatchManager, holds: HoldManager,
         authenticator: Authenticator
@@ -52,7 +52,7 @@ final class Reauthorizer: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in callers.nextEnd }
+        scheduler.addDeadline { [self] in callers.nextExpiry }
         // Before any response is built from the new state.
         scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
         scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
@@ -60,25 +60,25 @@ final class Reauthorizer: LoopComponent {
 
     /// Whether the auth state has changed, or a token has expired, since the last ``finishPass()``.
     private var isDue: Bool {
-        callers.version != core.node.replica.keyspace.access.version || callers.nextEnd <= now
+        callers.version != core.node.replica.keyspace.access.version || callers.nextExpiry <= now
     }
 
     /// Repeats the check at the end of the turn. The first pass runs before the turn's responses, and writes
     /// may have started to wait or to hold a lease since then.
     private func finishPass() {
-        (callers.version, callers.nextEnd) = (core.node.replica.keyspace.access.version, .never)
+        (callers.version, callers.nextExpiry) = (core.node.replica.keyspace.access.version, .never)
         reauthorize()
     }
 
     /// Ends the open requests that are no longer allowed.
     private func reauthorize() {
-        guard core.node.replica.keyspace.access.isFounded else { return }
+        guard core.node.replica.keyspace.access.isBootstrapped else { return }
         let isEnabled = core.node.replica.keyspace.access.isEnabled
         var denied: [(handle: RequestHandle, problem: Problem)] = []
         for (handle, request) in inFlight.all {
             guard request.hasEnded ? transport.isStreaming(handle) : transport.isWaiting(handle),
-                let route = request.asked.route, isEnabled || route.entry.isAboutAccess,
-                !NativeAPI.isPublic(request.asked.method, route),
+                let route = request.audited.route, isEnabled || route.entry.isAuthRoute,
+                !HTTPAPI.isPublic(request.audited.method, route),
                 let problem = denial(of: request, route, on: handle)
             else { continue }
             denied.append((handle, problem))
@@ -91,7 +91,7 @@ final class Reauthorizer: LoopComponent {
     }
 
     private func denial(
-        of request: RequestUnderWay, _ route: RoutePlace, on handle: RequestHandle
+        of request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
     ) -> Problem? {
         if callers[handle] == nil { authenticateLate(request, route, on: handle) }
         guard let caller = callers[handle] else {
@@ -102,28 +102,31 @@ final class Reauthorizer: LoopComponent {
         if let rejection = permissions.rejection(of: caller)
             ?? lease.flatMap({ permissions.denial(ofLease: $0, on: handle) })
         {
-            return NativeAPI.problem(rejection)
+            return HTTPAPI.problem(rejection)
         }
-        if let (keys, permission) = caller.sight,
-            core.node.replica.keyspace.sight(of: caller.who, with: permission) != keys
+        if let (keys, permission) = caller.visibleRanges,
+            core.node.replica.keyspace.readableRanges(of: caller.principal, with: permission) != keys
         {
-            return NativeAPI.problem(AccessRefusal.denied(user: caller.who.user, permission, .kv, name: []))
+            return HTTPAPI.problem(
+                AccessRejection.denied(user: caller.principal.user, permission, .kv, name: []))
         }
-        permissions.scheduleExpiry(of: caller.known)
+        permissions.scheduleExpiry(of: caller.resolved)
         return nil
     }
 
     /// Identifies the client of a request that began before authentication was enabled.
     private func authenticateLate(
-        _ request: RequestUnderWay, _ route: RoutePlace, on handle: RequestHandle
+        _ request: InFlightRequest, _ route: RouteIndex, on handle: RequestHandle
     ) {
         guard let head = request.head,
-            let principal = authenticator.principal(inHeadOf: head, from: transport.visitor(of: handle)),
+            let principal = authenticator.principal(
+                inHeadOf: head, from: transport.connectionInfo(of: handle)),
             let required = authenticator.requiredPermissions(of: head, .deferred(route), route)
         else { return }
-        request.who = principal
-        let known = KnownPrincipal(principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
-        permissions.setCaller(known, required + request.unfilteredNeeds, on: handle)
+        request.principal = principal
+        let known = ResolvedPrincipal(
+            principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
+        permissions.setCaller(known, required + request.unfilteredPermissions, on: handle)
     }
 
     private func terminate(_ handle: RequestHandle, _ problem: Problem) {
@@ -131,9 +134,10 @@ final class Reauthorizer: LoopComponent {
             // A waiter with an idempotency key keeps its queue position only if its user can come back, for
             // example with a new token.
             let canReturn = callers[handle].map {
-                permissions.authorizer(Principal(user: $0.who.user)).refusal(of: $0.needs) == nil
+                permissions.authorizer(Principal(user: $0.principal.user)).rejection(
+                    of: $0.requiredPermissions) == nil
             }
-            if case .end(let request, _, _) = waiter.cause, canReturn != true {
+            if case .completion(let request, _, _) = waiter.cause, canReturn != true {
                 submitter.abandon(request)
             } else {
                 longPolls.cancel(waiter)
@@ -145,7 +149,7 @@ final class Reauthorizer: LoopComponent {
             // Close the connection, so that a late result is not mistaken for the response to the next
             // request.
             var problem = problem
-            problem.closes = true
+            problem.closesConnection = true
             responder.send(handle, responder.api.problem(problem, context: core.responseContext()))
             return responder.notifyClosed(handle)
         }

@@ -19,9 +19,9 @@ final class BackupCoordinator: LoopComponent {
     /// Returns why this node's state may be out of date; nil if it is current.
     private let reasonNotCurrent: () -> String?
     /// The schedule of full backups; nil if they are off.
-    private(set) var schedule: BackupClock?
+    private(set) var schedule: BackupScheduler?
     /// The progress of incremental backups; nil until a full backup has started.
-    private var incremental: ChangesClock?
+    private var incremental: IncrementalScheduler?
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, mailbox: Mailbox<NodeInput>,
@@ -36,9 +36,9 @@ final class BackupCoordinator: LoopComponent {
         self.reasonNotCurrent = reasonNotCurrent
         // After a restart, back up immediately, before compaction drops entries that no incremental file has.
         // A new cluster gets its history ID first.
-        let delay: Instant.Span = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
-        schedule = environment.configuration.keptBackups.map {
-            BackupClock(plan: $0, next: environment.startedAt + min($0.interval, delay))
+        let delay: Instant.TimeAmount = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
+        schedule = environment.configuration.scheduledBackups.map {
+            BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
         }
         schedule?.writer = writer
     }
@@ -52,11 +52,13 @@ final class BackupCoordinator: LoopComponent {
         }
     }
 
-    var stats: [any Judged] { schedule.map { [$0.figures(since: environment.startedAt, at: now)] } ?? [] }
+    var stats: [any DiagnosticCheck] {
+        schedule.map { [$0.stats(since: environment.startedAt, at: now)] } ?? []
+    }
 
-    func logWasTruncated() { incremental?.logWasCut(at: now) }
+    func logWasTruncated() { incremental?.logWasCompacted(at: now) }
 
-    private func owner(_ clock: BackupClock) -> BackupOwner {
+    private func owner(_ clock: BackupScheduler) -> BackupOwner {
         BackupOwner(
             node: configuration.name, writer: clock.writer, history: core.node.replica.keyspace.historyID)
     }
@@ -66,9 +68,9 @@ final class BackupCoordinator: LoopComponent {
         guard let next = schedule?.next, next <= now, var clock = schedule else { return }
         defer { schedule = clock }
         clock.next = now + .seconds(1)
-        let isOverdue = clock.figures(since: environment.startedAt, at: now).isOverdue
+        let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
         if isOverdue, !clock.isOverdue, clock.failure == nil {
-            report(.warning("no backup in \(clock.plan.place): it is overdue, and still being written"))
+            report(.warning("no backup in \(clock.plan.destination): it is overdue, and still being written"))
         }
         clock.isOverdue = isOverdue
         guard checkCurrency(&clock) else {
@@ -81,45 +83,47 @@ final class BackupCoordinator: LoopComponent {
             clock.next = min(clock.next, clock.due)
             return
         }
-        if clock.wanted == nil {
-            (clock.wanted, clock.dueSince) = (core.node.replica.keyspace.appliedIndex, (now, wall))
+        if clock.requiredIndex == nil {
+            (clock.requiredIndex, clock.dueSince) = (core.node.replica.keyspace.appliedIndex, (now, wall))
         }
         let newest = core.node.replica.checkpoint.position
-        guard let wanted = clock.wanted, newest.index >= wanted else {
-            core.node.wantCheckpoint(at: now, wall: wall)
+        guard let wanted = clock.requiredIndex, newest.index >= wanted else {
+            core.node.requestCheckpoint(at: now, wall: wall)
             clock.next = now + .milliseconds(250)
-            if now - clock.dueSince.instant > BackupClock.pause {
+            if now - clock.dueSince.instant > BackupScheduler.retryDelay {
                 fail(&clock, "no snapshot could be written")
             }
             return
         }
         // From here on, an earlier due time means that another backup was requested meanwhile.
-        (clock.wanted, clock.isCopying, clock.due) = (nil, true, .never)
+        (clock.requiredIndex, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
             position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
             changesSince: incremental?.writingSince
                 ?? WallTime(milliseconds: wall.milliseconds / 1_000 * 1_000))
-        backupQueue.deliver(.keep(job))
+        backupQueue.deliver(.copyScheduled(job))
     }
 
     /// A node that is not current writes no full backup: it would look fresh and displace older ones.
-    private func checkCurrency(_ clock: inout BackupClock) -> Bool {
+    private func checkCurrency(_ clock: inout BackupScheduler) -> Bool {
         guard let reason = self.reasonNotCurrent() else {
             if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
             (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
             return true
         }
         let since = clock.notCurrentSince ?? now
-        (clock.notCurrentSince, clock.wanted) = (since, nil)
-        guard now - since >= BackupClock.grace else { return false }
+        (clock.notCurrentSince, clock.requiredIndex) = (since, nil)
+        guard now - since >= BackupScheduler.gracePeriod else { return false }
         let failure = "this node may not have the cluster's current state: \(reason)"
-        if clock.staleFailure == nil { report(.warning("no backup in \(clock.plan.place): \(failure)")) }
+        if clock.staleFailure == nil {
+            report(.warning("no backup in \(clock.plan.destination): \(failure)"))
+        }
         clock.staleFailure = failure
         return false
     }
 
     /// Handles the start, completion or failure of a full backup.
-    func recordFullBackup(_ progress: KeptBackup?, _ failure: String?) {
+    func recordFullBackup(_ progress: BackupProgress?, _ failure: String?) {
         guard var clock = schedule else { return }
         defer { schedule = clock }
         switch progress {
@@ -127,9 +131,9 @@ final class BackupCoordinator: LoopComponent {
         case .began(let base, let copied, let isFirst):
             (clock.base, clock.isFirst) = (base, isFirst)
             beginIncremental(after: base, copied: clock.hasGap ? nil : copied)
-            if clock.hasGap { (clock.hasGap, clock.changesFailure) = (false, nil) }
+            if clock.hasGap { (clock.hasGap, clock.incrementalFailure) = (false, nil) }
         case .finished(let base, let retentionFailure, let untagged):
-            let destination = clock.plan.place
+            let destination = clock.plan.destination
             if clock.copyFailure != nil { report(.notice("backups to \(destination) are succeeding again")) }
             if let retentionFailure, clock.retentionFailure == nil {
                 report(.warning("expired backups in \(destination) can't be deleted: \(retentionFailure)"))
@@ -145,22 +149,22 @@ final class BackupCoordinator: LoopComponent {
             (clock.written, clock.lastSuccess, clock.isCopying) = (base, now, false)
             clock.due = min(clock.due, clock.dueSince.instant + clock.plan.interval)
             clock.next = min(clock.next, clock.due)
-            incremental?.maySkip = clock.changesFailure != nil
+            incremental?.maySkip = clock.incrementalFailure != nil
         }
     }
 
-    private func fail(_ clock: inout BackupClock, _ reason: String) {
-        report(.warning("no backup in \(clock.plan.place): \(reason)"))
-        (clock.copyFailure, clock.wanted, clock.isCopying) = (reason, nil, false)
+    private func fail(_ clock: inout BackupScheduler, _ reason: String) {
+        report(.warning("no backup in \(clock.plan.destination): \(reason)"))
+        (clock.copyFailure, clock.requiredIndex, clock.isCopying) = (reason, nil, false)
         clock.base = clock.written ?? (clock.isFirst ? nil : clock.base)
-        clock.due = now + min(BackupClock.pause, clock.plan.interval)
+        clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
     }
 
     /// Starts incremental backups when a full backup begins. They resume after the entries copied before the
     /// node started, if the log still reaches back that far.
     private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
         guard incremental == nil else { return }
-        var clock = ChangesClock(after: base.id, at: now)
+        var clock = IncrementalScheduler(after: base.id, at: now)
         if let copied, copied != clock.last, copied <= core.node.replica.keyspace.appliedIndex {
             (clock.last, clock.link) = (copied, nil)
         }
@@ -181,11 +185,11 @@ final class BackupCoordinator: LoopComponent {
                 lag.map { WallTime(milliseconds: wall.milliseconds - $0) }
             )
         guard clock.last < target.index else {
-            clock.next = now + full.plan.changesInterval
+            clock.next = now + full.plan.incrementalInterval
             return
         }
         (clock.target, clock.next) = (target, .never)
-        diskQueue.deliver(.show(token: ChangesClock.token, clock.unread..<target.index.next))
+        diskQueue.deliver(.inspect(token: IncrementalScheduler.token, clock.unread..<target.index.next))
     }
 
     /// Handles a batch of entries read from the log.
@@ -201,11 +205,11 @@ final class BackupCoordinator: LoopComponent {
             entries = []
         }
         let wasCut = entries.isEmpty
-        if clock.link == nil { clock.link = entries.popFirst().map { ChangesFile.Link($0) } }
+        if clock.link == nil { clock.link = entries.popFirst().map { IncrementalFile.PreviousEntry($0) } }
         clock.gathered += entries
         clock.bytes += entries.reduce(0) { $0 + $1.payload.count + 32 }
         let isComplete = clock.unread > target.index
-        guard isComplete || wasCut || clock.bytes >= ChangesClock.mostBytes, let link = clock.link,
+        guard isComplete || wasCut || clock.bytes >= IncrementalScheduler.maxBytes, let link = clock.link,
             let last = clock.gathered.last
         else {
             clock.next = now
@@ -217,16 +221,16 @@ final class BackupCoordinator: LoopComponent {
         var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
         if isComplete, let time = target.time { until = max(until, time) }
         let owner = owner(full)
-        let origin = ChangesFile.Origin(
+        let origin = IncrementalFile.Origin(
             writer: owner.writer, history: owner.history, base: base.id, previous: link)
         let name = owner.name(.changes(first: clock.last.next.rawValue, last: last.index.rawValue), at: wall)
-        let copy = ChangesCopy(
-            changes: ChangesFile(
-                header: ChangesFile.Header(cluster: roster.cluster, until: until, origin: origin),
+        let copy = IncrementalCopy(
+            changes: IncrementalFile(
+                header: IncrementalFile.Header(cluster: memberList.cluster, until: until, origin: origin),
                 entries: clock.gathered),
             name: name, plan: full.plan, reserve: base.bytes + BackupBase.spareBytes, reports: mailbox)
         (clock.gathered, clock.bytes, clock.target) = ([], 0, nil)
-        (clock.writingSince, clock.writingLink) = (name.time, ChangesFile.Link(last))
+        (clock.writingSince, clock.writingLink) = (name.time, IncrementalFile.PreviousEntry(last))
         clock.isUrgent = clock.isUrgent || !isComplete
         incremental = clock
         do throws(SystemError) {
@@ -237,14 +241,14 @@ final class BackupCoordinator: LoopComponent {
     /// Handles the result of writing an incremental file. After a failure its entries are read again.
     func recordIncremental(upTo last: LogIndex?, _ failure: String?) {
         guard var clock = incremental, let plan = schedule?.plan else { return }
-        schedule?.changesFailure = failure.map { "the incremental backup failed: \($0)" }
-        if let failure { report(.warning("incremental backup to \(plan.place) failed: \(failure)")) }
+        schedule?.incrementalFailure = failure.map { "the incremental backup failed: \($0)" }
+        if let failure { report(.warning("incremental backup to \(plan.destination) failed: \(failure)")) }
         if let last {
             (clock.last, clock.link) = (last, clock.writingLink)
         } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
             return skipIncremental(after: clock.last, "they could not be written")
         }
-        clock.next = clock.isUrgent && last != nil ? now : now + plan.changesInterval
+        clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
         (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
         incremental = clock
     }
@@ -254,21 +258,21 @@ final class BackupCoordinator: LoopComponent {
         guard var full = schedule else { return }
         report(
             .warning(
-                "the incremental files in \(full.plan.place) have a gap after entry \(last), because "
+                "the incremental files in \(full.plan.destination) have a gap after entry \(last), because "
                     + "\(reason): they continue after a full backup"))
         if let base = full.base, base.id.position.index > last {
-            incremental = ChangesClock(after: base.id, at: now)
-            full.changesFailure = nil
+            incremental = IncrementalScheduler(after: base.id, at: now)
+            full.incrementalFailure = nil
         } else {
             (incremental, full.hasGap) = (nil, true)
-            full.changesFailure = "the incremental backup failed: \(reason)"
-            full.due = min(full.due, full.dueSince.instant + full.plan.changesInterval)
+            full.incrementalFailure = "the incremental backup failed: \(reason)"
+            full.due = min(full.due, full.dueSince.instant + full.plan.incrementalInterval)
         }
         schedule = full
     }
 
     private func stopIncremental() {
         incremental = nil
-        schedule?.changesFailure = nil
+        schedule?.incrementalFailure = nil
     }
 }

@@ -9,7 +9,7 @@ import WAL
 /// A scheduled backup that is due.
 struct BackupJob: Sendable {
     let position: LogPosition
-    let plan: KeptBackups
+    let plan: ScheduledBackups
     let owner: BackupOwner
     /// When it became due.
     let time: WallTime
@@ -31,40 +31,41 @@ struct BackupCopy: ~Copyable {
     consuming func run() {
         try? CurrentThread.lowerPriority()
         do {
-            reports.deliver(.keptBackup(try copy(to: try job.plan.open()), failure: nil))
+            reports.deliver(.scheduledBackup(try copy(to: try job.plan.open()), failure: nil))
         } catch let error as CheckpointError {
             reports.deliver(.checkpoint(.damaged(job.position, "\(error)")))
-            reports.deliver(.keptBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
-        } catch { reports.deliver(.keptBackup(nil, failure: "\(error)")) }
+            reports.deliver(.scheduledBackup(nil, failure: "the node's snapshot is damaged: \(error)"))
+        } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
     }
 
-    func copy(to place: any BackupPlace) throws -> KeptBackup {
+    func copy(to destination: any BackupDestination) throws -> BackupProgress {
         let (job, base) = (job, try base())
         var present: [BackupFileName] = []
         var retentionFailure: String?
         do {
-            present = try place.list().compactMap { BackupFileName($0) }
+            present = try destination.list().compactMap { BackupFileName($0) }
         } catch let error as S3Error where error.code == "AccessDenied" {
             // Write-only credentials are still enough for backups.
             retentionFailure = error.description
         }
-        place.closeToOthers()
-        place.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
-        var own = present.filter(job.owner.owns)
+        destination.restrictPermissions()
+        destination.removeUnfinished { BackupFileName($0).map(job.isAbandoned) ?? false }
+        var ownFiles = present.filter(job.owner.owns)
         let name = job.owner.name(
             .full(index: job.position.index.rawValue, term: job.position.term.rawValue), at: job.time)
-        let copied = own.filter { !$0.isFull }.map(\.last).max().map { LogIndex($0) }
+        let copied = ownFiles.filter { !$0.isFull }.map(\.last).max().map { LogIndex($0) }
         reports.deliver(
-            .keptBackup(.began(base, copied: copied, isFirst: !own.contains(where: \.isFull)), failure: nil))
+            .scheduledBackup(
+                .began(base, copied: copied, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
         // Without a listing it is uploaded again: a lifecycle rule may have expired the earlier copy.
-        if !own.contains(where: { $0.content == name.content }) {
-            try makeRoom(in: place, among: &own)
-            try write(name, to: place)
-            own.append(name)
+        if !ownFiles.contains(where: { $0.content == name.content }) {
+            try freeSpace(in: destination, among: &ownFiles)
+            try write(name, to: destination)
+            ownFiles.append(name)
         }
-        let expired = job.plan.retention.expired(own, at: job.time)
+        let expired = job.plan.retention.expired(ownFiles, at: job.time)
         return .finished(
-            base, retentionFailure: retentionFailure ?? Self.remove(expired, from: place),
+            base, retentionFailure: retentionFailure ?? Self.remove(expired, from: destination),
             untagged: present.count { $0.tag == nil && $0.node == job.owner.node })
     }
 
@@ -77,42 +78,45 @@ struct BackupCopy: ~Copyable {
     }
 
     /// Verifies the snapshot while copying it, so that a damaged one never replaces a valid backup.
-    private func write(_ name: BackupFileName, to place: any BackupPlace) throws {
+    private func write(_ name: BackupFileName, to destination: any BackupDestination) throws {
         var inspector = CheckpointInspector()
-        try place.write(name.text) {
-            let piece = try source.read(at: inspector.count, count: 512 << 10)
-            guard !piece.isEmpty else {
+        try destination.write(name.text) {
+            let chunk = try source.read(at: inspector.count, count: 512 << 10)
+            guard !chunk.isEmpty else {
                 try inspector.finish()
                 return nil
             }
-            try inspector.receive(piece)
-            CurrentThread.sleep(for: .microseconds(piece.count / (Self.bytesPerSecond / 1_000_000)))
-            return piece
+            try inspector.receive(chunk)
+            CurrentThread.sleep(for: .microseconds(chunk.count / (Self.bytesPerSecond / 1_000_000)))
+            return chunk
         }
     }
 
     /// Retention runs only after a successful backup, so a full destination would stay full. This deletes
     /// files outside the retention period first, but only if the backup then fits.
-    private func makeRoom(in place: any BackupPlace, among own: inout [BackupFileName]) throws {
+    private func freeSpace(in destination: any BackupDestination, among ownFiles: inout [BackupFileName])
+        throws
+    {
         let needed = source.checkpoint.bytes + BackupBase.spareBytes
-        guard var free = place.freeBytes, free < needed else { return }
+        guard var free = destination.freeBytes, free < needed else { return }
         var retention = job.plan.retention
         retention.count = 1
-        let expired = retention.expired(own, at: job.time).map { ($0, place.size(of: $0.text)) }
+        let expired = retention.expired(ownFiles, at: job.time).map { ($0, destination.size(of: $0.text)) }
         guard expired.reduce(free, { $0 + $1.1 }) >= needed else { return }
         for (file, size) in expired where free < needed {
-            try place.remove(file.text)
-            own.removeAll { $0 == file }
+            try destination.remove(file.text)
+            ownFiles.removeAll { $0 == file }
             free += size
         }
     }
 
     /// Returns the first failure. One locked file does not prevent the deletion of the others.
-    private static func remove(_ files: [BackupFileName], from place: any BackupPlace) -> String? {
+    private static func remove(_ files: [BackupFileName], from destination: any BackupDestination) -> String?
+    {
         var failures: [String] = []
         for file in files where failures.count < maxFailedDeletions {
             do {
-                try place.remove(file.text)
+                try destination.remove(file.text)
             } catch let error as S3Error where error.status == 0 || error.isTransient {
                 // Each further request would also exhaust its retries and delay the next backup.
                 return failures.first ?? error.description

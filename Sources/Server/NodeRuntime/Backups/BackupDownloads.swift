@@ -8,18 +8,18 @@ import Replication
 import Store
 
 /// A request that lists, creates or downloads backups.
-struct Download {
+struct BackupDownload {
     /// The maximum number of concurrent requests. Further ones are rejected.
     static let limit = 16
     /// The number of bytes read at a time.
-    static let piece = 128 << 10
+    static let chunkBytes = 128 << 10
     /// Reading pauses while this many bytes are queued for the client.
-    static let unsent = 64 << 10
+    static let maxUnsentBytes = 64 << 10
 
     let query: BackupQuery
     let traits: RequestTraits
     /// The byte range still to be sent; nil until the response has started.
-    var rest: Range<Int>?
+    var remaining: Range<Int>?
     /// Whether the next chunk is being read.
     var isReading = false
 }
@@ -34,7 +34,7 @@ final class BackupDownloads: LoopComponent {
     private let responder: Responder
     private let longPolls: LongPollManager
     /// Backup downloads in progress.
-    private var active: [RequestHandle: Download] = [:]
+    private var active: [RequestHandle: BackupDownload] = [:]
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
@@ -63,7 +63,7 @@ final class BackupDownloads: LoopComponent {
             backupQueue.deliver(.list(handle))
         case .fetch(let id?, _):
             open(LogPosition(index: id.index, term: id.term), query, plan.traits, on: handle)
-        case .make, .fetch(nil, _):
+        case .create, .fetch(nil, _):
             let wanted = core.node.replica.keyspace.appliedIndex
             resume(
                 query, plan, holding: wanted,
@@ -84,19 +84,19 @@ final class BackupDownloads: LoopComponent {
                 waiter.handle, .overloaded, plan.traits, detail: "the snapshot was not written in time")
         }
         // A checkpoint that is already being written may not include that entry.
-        core.node.wantCheckpoint(at: now, wall: wall)
+        core.node.requestCheckpoint(at: now, wall: wall)
         longPolls.park(waiter.handle, waiter.cause, until: waiter.deadline, plan.traits)
     }
 
     private func begin(
         _ query: BackupQuery, _ traits: RequestTraits, on handle: RequestHandle
     ) -> Bool {
-        guard active.count < Download.limit else {
+        guard active.count < BackupDownload.limit else {
             responder.reject(
-                handle, .overloaded, traits, detail: "\(Download.limit) snapshots are being sent")
+                handle, .overloaded, traits, detail: "\(BackupDownload.limit) snapshots are being sent")
             return false
         }
-        active[handle] = Download(query: query, traits: traits)
+        active[handle] = BackupDownload(query: query, traits: traits)
         return true
     }
 
@@ -123,23 +123,26 @@ final class BackupDownloads: LoopComponent {
                 remove(handle)
                 return responder.send(
                     handle,
-                    responder.nativeAPI.render(made: backup, traits: traits, context: core.responseContext()))
+                    responder.nativeAPI.render(
+                        created: backup, traits: traits, context: core.responseContext()))
             }
             sendHead(backup, part, traits, on: handle)
-        case .piece(let bytes):
+        case .chunk(let bytes):
             active[handle]?.isReading = false
-            guard let rest = download.rest, transport.write(handle, bytes) else {
+            guard let rest = download.remaining, transport.write(handle, bytes) else {
                 return remove(handle)
             }
-            active[handle]?.rest = rest.dropFirst(bytes.count)
+            active[handle]?.remaining = rest.dropFirst(bytes.count)
             if bytes.count == rest.count { end(handle) }
         case .damaged(let position, let reason):
             remove(handle)
             responder.reject(handle, .snapshotNotFound, traits, detail: "that snapshot is damaged: try again")
             onDamage(.damaged(position, reason))
-        case .absent:
+        case .notFound:
             remove(handle)
-            guard download.rest != nil else { return responder.reject(handle, .snapshotNotFound, traits) }
+            guard download.remaining != nil else {
+                return responder.reject(handle, .snapshotNotFound, traits)
+            }
             // The client must not mistake a partial file for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
@@ -147,7 +150,7 @@ final class BackupDownloads: LoopComponent {
     }
 
     private func sendHead(
-        _ backup: BackupNote, _ part: BackupPart?, _ traits: RequestTraits, on handle: RequestHandle
+        _ backup: BackupInfo, _ part: BackupRange?, _ traits: RequestTraits, on handle: RequestHandle
     ) {
         var (head, bytes) = responder.nativeAPI.head(
             of: backup, part, traits: traits, context: core.responseContext())
@@ -161,7 +164,7 @@ final class BackupDownloads: LoopComponent {
             return remove(handle)
         }
         if traits.flags.contains(.isHead) { return end(handle) }
-        active[handle]?.rest = bytes
+        active[handle]?.remaining = bytes
     }
 
     private func end(_ handle: RequestHandle) {
@@ -176,17 +179,17 @@ final class BackupDownloads: LoopComponent {
     /// Starts reading the next chunk for each client that has consumed most of the previous one.
     private func readNextPieces() {
         for (handle, download) in active where wantsPiece(handle, download) {
-            guard let rest = download.rest else { continue }
+            guard let rest = download.remaining else { continue }
             active[handle]?.isReading = true
-            backupQueue.deliver(.read(handle, rest.prefix(Download.piece)))
+            backupQueue.deliver(.read(handle, rest.prefix(BackupDownload.chunkBytes)))
         }
     }
 
     /// Whether any download is ready for its next chunk.
     private var hasReadyDownload: Bool { !active.isEmpty && active.contains { wantsPiece($0.key, $0.value) } }
 
-    private func wantsPiece(_ handle: RequestHandle, _ download: Download) -> Bool {
-        download.rest != nil && !download.isReading
-            && transport.outputCount(of: handle) < Download.unsent
+    private func wantsPiece(_ handle: RequestHandle, _ download: BackupDownload) -> Bool {
+        download.remaining != nil && !download.isReading
+            && transport.outputCount(of: handle) < BackupDownload.maxUnsentBytes
     }
 }

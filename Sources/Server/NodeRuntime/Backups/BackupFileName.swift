@@ -35,7 +35,7 @@ struct BackupFileName: Equatable, Sendable {
         let tag = parts.first.flatMap { UInt64($0, radix: 16) }
         if tag != nil { parts.removeFirst() }
         let numbers = parts.removeFirst().split(separator: "-").compactMap { UInt64($0) }
-        guard let time = parseInstant(Array(clock) + Array("Z".utf8)), numbers.count == 2, !parts.isEmpty
+        guard let time = parseTimestamp(Array(clock) + Array("Z".utf8)), numbers.count == 2, !parts.isEmpty
         else { return nil }
         let content: Content =
             suffix == "parley"

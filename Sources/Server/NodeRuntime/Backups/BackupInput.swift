@@ -14,7 +14,7 @@ struct BackupInput: ~Copyable {
     init(_ path: String) throws(DiskError) {
         let number: Int32
         do throws(SystemError) {
-            number = try attempt("open") {
+            number = try systemCall("open") {
                 path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC)
             }
         } catch { throw DiskError(.open, path, code: error.code) }

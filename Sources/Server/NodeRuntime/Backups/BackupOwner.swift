@@ -31,10 +31,10 @@ extension BackupOwner {
         let path = "\(directory)/backup-id"
         var secret = (try? Files.open(path, .read).read(at: 0, count: 16)) ?? []
         if secret.count < 16 {
-            secret = Secret.random(16)
+            secret = Crypto.random(16)
             try? save(secret, as: path, in: directory)
         }
-        let digest = Secret.digest(secret + Array("\(salt)".utf8))
+        let digest = Crypto.digest(secret + Array("\(salt)".utf8))
         return digest.prefix(8).reduce(0) { $0 << 8 | UInt64($1) }
     }
 
@@ -42,6 +42,6 @@ extension BackupOwner {
         let file = try Files.open(path, .createOrUpdate)
         try file.write(bytes, at: 0)
         try file.sync()
-        try Files.syncFolder(directory)
+        try Files.syncDirectory(directory)
     }
 }

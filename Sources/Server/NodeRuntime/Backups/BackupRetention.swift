@@ -10,7 +10,7 @@ struct BackupRetention: Sendable {
     let span: Int64
 
     /// `span` is the period that `count` backups at this interval cover.
-    init(count: Int, interval: Instant.Span) {
+    init(count: Int, interval: Instant.TimeAmount) {
         self.count = count
         span = interval.milliseconds * Int64(count - 1)
     }

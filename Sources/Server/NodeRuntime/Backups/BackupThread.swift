@@ -17,18 +17,18 @@ enum BackupCommand: Sendable {
     case read(RequestHandle, Range<Int>)
     case close(RequestHandle)
     /// Copy a snapshot to the scheduled backup destination.
-    case keep(BackupJob)
+    case copyScheduled(BackupJob)
     case stop
 }
 
 /// A result from the backup thread to the node loop.
 struct BackupReport: Sendable {
     enum Content: Sendable {
-        case listed([BackupNote])
-        case opened(BackupNote)
-        case piece([UInt8])
+        case listed([BackupInfo])
+        case opened(BackupInfo)
+        case chunk([UInt8])
         /// The backup no longer exists.
-        case absent
+        case notFound
         case damaged(LogPosition, String)
     }
 
@@ -50,7 +50,7 @@ struct BackupLoop: ~Copyable {
     private var open: [RequestHandle: OpenBackup] = [:]
     /// The last verified backup and the expiry of that result, so that a download in ranges does not verify
     /// it for each range.
-    private var checked: (note: BackupNote, until: Instant)?
+    private var lastVerified: (note: BackupInfo, until: Instant)?
 
     init(store: CheckpointStore<PosixDisk>, inbox: Mailbox<BackupCommand>, reports: Mailbox<NodeInput>) {
         (self.store, self.inbox, self.reports) = (store, inbox, reports)
@@ -62,79 +62,79 @@ struct BackupLoop: ~Copyable {
         while true {
             inbox.wait(until: .never, into: &batch)
             for command in batch {
-                guard take(command) else { return }
+                guard handle(command) else { return }
             }
             batch.removeAll(keepingCapacity: true)
         }
     }
 
-    private mutating func take(_ command: BackupCommand) -> Bool {
+    private mutating func handle(_ command: BackupCommand) -> Bool {
         switch command {
-        case .list(let handle): tell(handle, .listed(list()))
-        case .open(let handle, let position): tell(handle, open(position, for: handle))
+        case .list(let handle): send(handle, .listed(list()))
+        case .open(let handle, let position): send(handle, open(position, for: handle))
         case .read(let handle, let bytes):
-            let piece = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
-            tell(handle, piece?.count == bytes.count ? .piece(piece ?? []) : .absent)
+            let chunk = try? open[handle]?.file.read(at: bytes.lowerBound, count: bytes.count)
+            send(handle, chunk?.count == bytes.count ? .chunk(chunk ?? []) : .notFound)
         case .close(let handle): open[handle] = nil
-        case .keep(let job):
+        case .copyScheduled(let job):
             do {
                 let copy = BackupCopy(source: try store.read(job.position), job: job, reports: reports)
                 _ = try startThread(named: "backup copy", owning: copy) { $0.run() }
-            } catch { reports.deliver(.keptBackup(nil, failure: "\(error)")) }
+            } catch { reports.deliver(.scheduledBackup(nil, failure: "\(error)")) }
         case .stop: return false
         }
         return true
     }
 
-    private func tell(_ handle: RequestHandle, _ content: BackupReport.Content) {
+    private func send(_ handle: RequestHandle, _ content: BackupReport.Content) {
         reports.deliver(.backup(BackupReport(handle: handle, content: content)))
     }
 
-    private func list() -> [BackupNote] {
+    private func list() -> [BackupInfo] {
         let backups = (try? store.list()) ?? []
         return backups.compactMap { backup in
             guard let file = try? store.read(backup.position) else { return nil }
-            return try? Self.note(of: file, checksum: nil)
+            return try? Self.info(of: file, checksum: nil)
         }
     }
 
     private mutating func open(
         _ position: LogPosition, for handle: RequestHandle
     ) -> BackupReport.Content {
-        guard let file = try? store.read(position) else { return .absent }
+        guard let file = try? store.read(position) else { return .notFound }
         let id = BackupID(index: position.index, term: position.term)
-        if let checked, checked.note.id == id, Clock.now() < checked.until {
+        if let lastVerified, lastVerified.note.id == id, Clock.now() < lastVerified.until {
             open[handle] = OpenBackup(file)
-            return .opened(checked.note)
+            return .opened(lastVerified.note)
         }
         do {
             var (inspector, checksum, offset) = (CheckpointInspector(), UInt32(0), 0)
             while offset < file.checkpoint.bytes {
-                let piece = try file.read(at: offset, count: 1 << 20)
-                if piece.isEmpty { break }
-                try inspector.receive(piece)
-                checksum = CRC32C.checksum(piece, continuing: checksum)
-                offset += piece.count
+                let chunk = try file.read(at: offset, count: 1 << 20)
+                if chunk.isEmpty { break }
+                try inspector.receive(chunk)
+                checksum = CRC32C.checksum(chunk, continuing: checksum)
+                offset += chunk.count
             }
             try inspector.finish()
-            let note = try Self.note(of: file, checksum: checksum)
+            let info = try Self.info(of: file, checksum: checksum)
             open[handle] = OpenBackup(file)
-            checked = (note, Clock.now() + .seconds(60))
-            return .opened(note)
+            lastVerified = (info, Clock.now() + .seconds(60))
+            return .opened(info)
         } catch {
             return .damaged(position, "\(error)")
         }
     }
 
-    private static func note(
+    private static func info(
         of file: borrowing WAL.CheckpointReader<PosixDisk>, checksum: UInt32?
-    ) throws -> BackupNote {
+    ) throws -> BackupInfo {
         // The first block holds the header. The read is too short to include the next block.
         var reader = Store.CheckpointReader()
         try reader.receive(try file.read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }
         let id = BackupID(index: file.checkpoint.position.index, term: file.checkpoint.position.term)
-        return BackupNote(
+        return BackupInfo(
             id: id, bytes: file.checkpoint.bytes, revision: header.revision, time: header.lastTime,
             checksum: checksum)
     }

@@ -9,11 +9,11 @@ import WAL
 
 /// Returns the idempotency key of this node's join request. It is stored in the data directory, which is
 /// created if it is missing.
-public func joiningKey(in folder: String) throws(StartError) -> String {
+public func joiningKey(in directory: String) throws(StartError) -> String {
     let disk = PosixDisk()
-    let path = folder + "/joining"
+    let path = directory + "/joining"
     do {
-        try disk.createDirectory(folder)
+        try disk.createDirectory(directory)
         if let file = try? disk.open(path) {
             defer { disk.close(file) }
             var text = [UInt8](repeating: 0, count: 16)
@@ -26,7 +26,7 @@ public func joiningKey(in folder: String) throws(StartError) -> String {
         defer { disk.close(file) }
         try disk.write(Array(key.utf8), to: file, at: 0)
         try disk.sync(file)
-        try disk.syncDirectory(folder)
+        try disk.syncDirectory(directory)
         return key
     } catch {
         throw .failure("\(error)")
@@ -37,25 +37,26 @@ public func joiningKey(in folder: String) throws(StartError) -> String {
 /// may have had a disk before starts without a vote. Returns the number of keys.
 public func joinCluster(
     _ configuration: NodeConfiguration, as id: UInt64, with backup: String, hasVote: Bool = true,
-    telling tell: BackupListener
+    progress: BackupProgressHandler
 ) throws(StartError) -> Int {
-    let backup = try load(backup, tell)
-    let own = NodeID(id)
-    guard backup.keyspace.memberList.all.contains(where: { $0.id == own && $0.name == configuration.name })
+    let backup = try loadBackup(backup, progress)
+    let localID = NodeID(id)
+    guard
+        backup.keyspace.memberList.all.contains(where: { $0.id == localID && $0.name == configuration.name })
     else {
         throw .failure(
-            "the cluster no longer has a member '\(configuration.name)' with ID \(own)")
+            "the cluster no longer has a member '\(configuration.name)' with ID \(localID)")
     }
     let settings = RestoreSettings(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name,
-        cluster: backup.header.cluster, voters: [], options: Raft.Options(id: own))
+        cluster: backup.header.cluster, voters: [], options: Raft.Options(id: localID))
     do {
-        try refound(
+        try seedDataDirectory(
             settings, with: backup.keyspace, at: backup.position,
             members: try Configuration(decoding: backup.header.configuration),
             diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), hasVote: hasVote,
             on: PosixDisk()
-        ) { tell("written", $0, nil) }
+        ) { progress("written", $0, nil) }
     } catch {
         throw .failure("\(error)")
     }

@@ -18,7 +18,7 @@ public struct RecoveryAssessment: Sendable {
     public let verdict: String
 
     /// Throws if there is no directory, or if they are not all from one history of one cluster.
-    public init(_ directories: [SavedFolder]) throws(StartError) {
+    public init(_ directories: [RecoveredDirectory]) throws(StartError) {
         try self.init(evidence: directories.map(\.evidence))
     }
 
@@ -82,7 +82,7 @@ struct RecoveryEvidence: Sendable {
     var cluster: ClusterID
     var history: HistoryID?
     /// The disks that bootstrapped the cluster; empty if unknown.
-    var founders: [Founder] = []
+    var founders: [BootstrapDisk] = []
     var last: LogPosition
     var revision: Revision
     /// The last configuration in the log; nil if the directory records none.

@@ -20,48 +20,48 @@ public struct BackupSummary: Sendable {
 }
 
 /// Receives progress: the phase, the bytes processed, and the total if it is known.
-public typealias BackupListener = (_ work: String, _ bytes: Int, _ total: Int?) -> Void
+public typealias BackupProgressHandler = (_ work: String, _ bytes: Int, _ total: Int?) -> Void
 
 /// Reads a whole backup and verifies its checksums and counts.
 public func verifyBackup(
-    _ path: String, telling tell: BackupListener = { _, _, _ in }
-) throws(StartError) -> BackupSummary { try load(path, tell).summary }
+    _ path: String, progress: BackupProgressHandler = { _, _, _ in }
+) throws(StartError) -> BackupSummary { try loadBackup(path, progress).summary }
 
 /// Creates the data directory of a member of a new cluster from a backup. If `time` (RFC 3339) is given, the
 /// keys are restored as of that time.
 public func restoreBackup(
     _ path: String, into configuration: NodeConfiguration, at time: String? = nil,
-    changes: String? = nil, telling tell: BackupListener = { _, _, _ in }
+    changes: String? = nil, progress: BackupProgressHandler = { _, _, _ in }
 ) throws(StartError) -> BackupSummary {
-    let instant = time.flatMap { parseInstant(Array($0.utf8)) }
+    let instant = time.flatMap { parseTimestamp(Array($0.utf8)) }
     if let time, instant == nil {
         throw .usage("--at \"\(time)\" is not a time such as 2026-11-22T10:00:00Z")
     }
-    let roster = try Roster(configuration)
-    var backup = try load(path, tell)
-    guard roster.members.count == 1 || backup.header.cluster != roster.cluster else {
+    let memberList = try MemberList(configuration)
+    var backup = try loadBackup(path, progress)
+    guard memberList.members.count == 1 || backup.header.cluster != memberList.cluster else {
         throw .usage(
             "the backup is from a cluster with the same name and members, so a node with old data "
                 + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
                 + "for parley serve")
     }
     if let instant, instant > backup.summary.time {
-        do { try backup.goOn(to: instant, from: path, in: changes) } catch let error as StartError {
+        do { try backup.rollForward(to: instant, from: path, in: changes) } catch let error as StartError {
             throw error
         } catch { throw .failure("\(error)") }
     } else if let instant {
-        try backup.returnKeys(to: instant)
+        try backup.rewindKeys(to: instant)
     }
-    backup.keyspace.beginNewHistory(maxLevel: configuration.highestLevel)
+    backup.keyspace.beginNewHistory(maxLevel: configuration.maxFormatLevel)
     let settings = RestoreSettings(
-        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: roster.cluster,
-        voters: roster.members.map(\.id), options: Raft.Options(id: roster.own))
+        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: memberList.cluster,
+        voters: memberList.members.map(\.id), options: Raft.Options(id: memberList.localID))
     do throws(RestoreError) {
-        try refound(
+        try seedDataDirectory(
             settings, with: backup.keyspace,
             at: backup.position, members: Configuration(voters: settings.voters),
             diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
-        ) { tell("written", $0, nil) }
+        ) { progress("written", $0, nil) }
     } catch {
         throw .failure(error.description)
     }
@@ -76,12 +76,12 @@ struct LoadedBackup {
     /// The last log entry that the backup includes.
     var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
 
-    mutating func returnKeys(to instant: WallTime) throws(StartError) {
+    mutating func rewindKeys(to instant: WallTime) throws(StartError) {
         guard keyspace.revision(notAfter: instant) != Revision(1) || keyspace.revision == Revision(1) else {
             throw .failure(
                 "no key had been written by \(instant.rfc3339): the restored cluster would be empty")
         }
-        guard keyspace.returnKeys(to: instant) else {
+        guard keyspace.revertKeys(to: instant) else {
             throw .failure(
                 "the history in the backup begins at \((keyspace.oldestTime ?? summary.time).rfc3339): "
                     + "use an earlier backup")
@@ -90,16 +90,16 @@ struct LoadedBackup {
     }
 }
 
-func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBackup {
+func loadBackup(_ path: String, _ progress: BackupProgressHandler) throws(StartError) -> LoadedBackup {
     do {
         let input = try BackupInput(path)
         var (reader, offset) = (Store.CheckpointReader(), 0)
         while true {
-            tell("read", offset, input.size)
-            let piece = try input.read(upTo: 1 << 20)
-            if piece.isEmpty { break }
-            try reader.receive(piece)
-            offset += piece.count
+            progress("read", offset, input.size)
+            let chunk = try input.read(upTo: 1 << 20)
+            if chunk.isEmpty { break }
+            try reader.receive(chunk)
+            offset += chunk.count
         }
         let keyspace = try reader.finish()
         guard let header = reader.header else { throw CheckpointError.truncated }
@@ -108,7 +108,7 @@ func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBa
             summary: BackupSummary(
                 bytes: offset, revision: header.revision, time: header.lastTime, keys: keyspace.count))
     } catch let error as CheckpointError {
-        throw .failure("\(path) is not a valid backup: \(words(error))")
+        throw .failure("\(path) is not a valid backup: \(describe(error))")
     } catch  where (try? Files.list(path)) != nil {
         throw .failure("\(path) is a directory: name one of the .parley files in it")
     } catch {
@@ -116,7 +116,7 @@ func load(_ path: String, _ tell: BackupListener) throws(StartError) -> LoadedBa
     }
 }
 
-private func words(_ error: CheckpointError) -> String {
+private func describe(_ error: CheckpointError) -> String {
     switch error {
     case .notACheckpoint: "it has no backup header"
     case .unknownVersion(let version): "it was written by a later release (format \(version))"

@@ -11,7 +11,7 @@ struct S3Error: Error, CustomStringConvertible {
     /// The store's error code, such as `AccessDenied`.
     var code = ""
     let description: String
-    var retryAfter: Instant.Span?
+    var retryAfter: Instant.TimeAmount?
 
     /// Whether the store is throttling or has failed. It may report that in the body of a 200 response.
     var isTransient: Bool {
@@ -85,15 +85,17 @@ final class S3Client {
     /// The credentials that ``client`` signs with.
     private var credentials: S3Credentials?
 
-    init(credentials source: S3CredentialSource, region: String, authorities: String?) {
+    init(credentials source: S3CredentialSource, region: String, caBundle: String?) {
         (self.source, self.region) = (source, region)
-        files.authorities = authorities
+        files.authorities = caBundle
     }
 
     /// Exponential backoff with jitter, or the store's `Retry-After`, and never more than ten seconds.
-    static func backoff(after attempt: Int, retryAfter: Instant.Span?, random: UInt64) -> Instant.Span {
+    static func backoff(after attempt: Int, retryAfter: Instant.TimeAmount?, random: UInt64)
+        -> Instant.TimeAmount
+    {
         let limit = min(250 << min(attempt - 1, 5), 5_000)
-        let jittered = Instant.Span.milliseconds(limit - Int(random % UInt64(limit / 2)))
+        let jittered = Instant.TimeAmount.milliseconds(limit - Int(random % UInt64(limit / 2)))
         return min(max(jittered, retryAfter ?? .zero), .seconds(10))
     }
 
@@ -117,7 +119,7 @@ final class S3Client {
     }
 
     private func sendOnce(_ request: Request) throws(S3Error) -> (document: S3Document, etag: String?) {
-        let answer: HTTPAnswer
+        let response: CurlResponse
         do {
             let current = try source.load()
             if current != credentials {
@@ -125,38 +127,38 @@ final class S3Client {
                 client = HTTPClient(signer: signer, files: files)
                 credentials = current
             }
-            answer = try client.perform(Self.call(for: request, token: current.token))
+            response = try client.perform(Self.httpRequest(for: request, token: current.token))
         } catch { throw S3Error(description: "\(error) (\(request.action))") }
-        let document = S3Document(text: String(decoding: answer.body, as: UTF8.self))
-        if answer.status < 300, !document.has("Error") { return (document, answer.field("etag")) }
+        let document = S3Document(text: String(decoding: response.body, as: UTF8.self))
+        if response.status < 300, !document.has("Error") { return (document, response.field("etag")) }
         let code = document.value("Code")
-        var words = ["\(answer.status)", code, document.value("Message").map { String($0.prefix(300)) }]
-        words.append("(\(request.action))")
-        if let actual = answer.field("x-amz-bucket-region") ?? document.value("Region"), actual != region {
-            words.append("- the bucket is in the region \(actual), not \(region)")
+        var parts = ["\(response.status)", code, document.value("Message").map { String($0.prefix(300)) }]
+        parts.append("(\(request.action))")
+        if let actual = response.field("x-amz-bucket-region") ?? document.value("Region"), actual != region {
+            parts.append("- the bucket is in the region \(actual), not \(region)")
         }
         throw S3Error(
-            status: answer.status, code: code ?? "",
-            description: words.compactMap { $0 }.joined(separator: " "),
-            retryAfter: answer.field("retry-after").flatMap { UInt16($0) }.map { .seconds(Int($0)) })
+            status: response.status, code: code ?? "",
+            description: parts.compactMap { $0 }.joined(separator: " "),
+            retryAfter: response.field("retry-after").flatMap { UInt16($0) }.map { .seconds(Int($0)) })
     }
 
-    private static func call(for request: Request, token: String?) -> HTTPCall {
+    private static func httpRequest(for request: Request, token: String?) -> CurlRequest {
         // Older releases of libcurl sign the query as it is given, so it has to be canonical.
         let query = request.query.sorted { $0.key < $1.key }.map { "\($0.key)=\(percentEncoded($0.value))" }
         let url = query.isEmpty ? request.url : "\(request.url)?\(query.joined(separator: "&"))"
-        var call = HTTPCall(request.method, url, body: request.body)
-        call.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
-        if let token { call.headers.append(("x-amz-security-token", token)) }
-        if request.body != nil { call.headers.append(("Content-Type", "application/octet-stream")) }
+        var httpRequest = CurlRequest(request.method, url, body: request.body)
+        httpRequest.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
+        if let token { httpRequest.headers.append(("x-amz-security-token", token)) }
+        if request.body != nil { httpRequest.headers.append(("Content-Type", "application/octet-stream")) }
         // The store verifies it, and Object Lock requires it.
-        if request.method == "PUT", let digest = request.body.flatMap(Secret.md5) {
+        if request.method == "PUT", let digest = request.body.flatMap(Crypto.md5) {
             var text: [UInt8] = []
             Base64.encode(digest, into: &text)
-            call.headers.append(("Content-MD5", String(decoding: text, as: UTF8.self)))
+            httpRequest.headers.append(("Content-MD5", String(decoding: text, as: UTF8.self)))
         }
-        call.connectTimeout = .seconds(10)
-        call.timeout = .seconds(300)
-        return call
+        httpRequest.connectTimeout = .seconds(10)
+        httpRequest.timeout = .seconds(300)
+        return httpRequest
     }
 }

@@ -111,6 +111,6 @@ private struct SplitURL {
 
 func percentEncoded(_ text: String) -> String {
     var bytes: [UInt8] = []
-    Percent.encode(text.utf8, into: &bytes)
+    PercentEncoding.encode(text.utf8, into: &bytes)
     return String(decoding: bytes, as: UTF8.self)
 }

@@ -7,46 +7,49 @@ import WatchProtocol
 /// A client protocol: translates requests into plans, and results into responses. It does no I/O.
 ///
 /// Routing, authentication, reads, writes and errors go through this interface, so that other protocols
-/// (etcd, Consul) can share them. Resources that only Parley has are rendered by `NativeAPI` directly.
+/// (etcd, Consul) can share them. Resources that only Parley has are rendered by `HTTPAPI` directly.
 protocol ClientAPI {
     /// With `defersBody`, the plan may be `.deferred`: the body is parsed after the client is authenticated.
-    func planAndRoute(for request: Request, defersBody: Bool) -> (plan: Plan, route: RoutePlace?)
+    func planAndRoute(for request: Request, defersBody: Bool) -> (plan: Plan, route: RouteIndex?)
     func traits(of request: Request) -> RequestTraits
-    func timeout(of request: Request, on route: RoutePlace) -> Instant.Span
+    func timeout(of request: Request, on route: RouteIndex) -> Instant.TimeAmount
 
-    func credentials(of request: Request, on route: RoutePlace) -> Credentials
+    func credentials(of request: Request, on route: RouteIndex) -> Credentials
     func credentials(inHeadOf request: Request) -> Credentials
     /// The permissions that the request requires; nil if it is public.
-    func needs(of request: Request, _ plan: Plan, on route: RoutePlace, kindOf: (TaskID) -> String?)
-        -> [Need]?
+    func requiredPermissions(
+        of request: Request, _ plan: Plan, on route: RouteIndex, kindOf: (TaskID) -> String?
+    )
+        -> [RequiredPermission]?
 
-    func render(write plan: WritePlan, outcome: Outcome, context: AnswerContext) -> Response
-    func render(read plan: ReadPlan, keyspace: Keyspace, context: AnswerContext, isFinal: Bool) -> ReadAnswer
+    func render(write plan: WritePlan, outcome: Outcome, context: ResponseContext) -> Response
+    func render(read plan: ReadPlan, keyspace: Keyspace, context: ResponseContext, isFinal: Bool)
+        -> ReadResult
     /// Adds the headers of every response to one that was built while planning.
-    func complete(_ response: inout Response, context: AnswerContext)
-    func redirect(target: [UInt8], traits: RequestTraits, context: AnswerContext) -> Response
-    func problem(_ problem: Problem, traits: RequestTraits, context: AnswerContext) -> Response
-    func problem(_ code: ProblemCode, detail: String?, traits: RequestTraits, context: AnswerContext)
+    func complete(_ response: inout Response, context: ResponseContext)
+    func redirect(target: [UInt8], traits: RequestTraits, context: ResponseContext) -> Response
+    func problem(_ problem: Problem, traits: RequestTraits, context: ResponseContext) -> Response
+    func problem(_ code: ProblemCode, detail: String?, traits: RequestTraits, context: ResponseContext)
         -> Response
 
     /// The last message of a stream that ends with an error.
-    func lastLine(_ problem: Problem, _ format: WatchFormat, context: AnswerContext) -> [UInt8]
+    func lastLine(_ problem: Problem, _ format: WatchFormat, context: ResponseContext) -> [UInt8]
     func compactedLine(
-        _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: AnswerContext
+        _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: ResponseContext
     ) -> [UInt8]
-    func slowConsumerLine(_ format: WatchFormat, context: AnswerContext) -> [UInt8]
+    func slowConsumerLine(_ format: WatchFormat, context: ResponseContext) -> [UInt8]
 }
 
 extension ClientAPI {
     func plan(for request: Request) -> Plan { planAndRoute(for: request, defersBody: false).plan }
 
-    func problem(_ error: Problem, context: AnswerContext) -> Response {
+    func problem(_ error: Problem, context: ResponseContext) -> Response {
         problem(error, traits: RequestTraits(), context: context)
     }
 
-    func problem(_ code: ProblemCode, detail: String? = nil, context: AnswerContext) -> Response {
+    func problem(_ code: ProblemCode, detail: String? = nil, context: ResponseContext) -> Response {
         problem(code, detail: detail, traits: RequestTraits(), context: context)
     }
 }
 
-extension NativeAPI: ClientAPI {}
+extension HTTPAPI: ClientAPI {}

@@ -18,19 +18,19 @@ protocol ClientTransport: AnyObject {
     /// Whether the client still waits for the response, or for the rest of it.
     func isWaiting(_ handle: RequestHandle) -> Bool
     func isStreaming(_ handle: RequestHandle) -> Bool
-    func visitor(of handle: RequestHandle) -> Visitor
+    func connectionInfo(of handle: RequestHandle) -> ConnectionInfo
 
     /// Unsent bytes of all responses.
     var bufferedOutput: Int { get }
     func outputCount(of handle: RequestHandle) -> Int
     func reportDrain(of handle: RequestHandle)
     func limitUnsent(_ handle: RequestHandle, to bytes: Int32)
-    func dropReaders(stalledFor duration: Instant.Span)
+    func dropReaders(stalledFor duration: Instant.TimeAmount)
 
     func watch(_ handle: RequestHandle, _ isWatched: Bool)
     func beginLongPoll(on handle: RequestHandle)
-    func expectLife(of handle: RequestHandle, within timeout: Instant.Span)
-    func silence(of handle: RequestHandle) -> Instant.Span
+    func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount)
+    func silence(of handle: RequestHandle) -> Instant.TimeAmount
 }
 
 extension ClientTransport {

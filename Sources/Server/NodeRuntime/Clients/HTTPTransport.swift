@@ -68,19 +68,21 @@ final class HTTPTransport: EnvironmentAccess {
     var counters: HTTPServer.Counters { server.counters }
     var openConnections: Int { server.openConnections }
     var maxConnections: Int { server.maxConnections }
-    var isQuiet: Bool { server.isQuiet }
+    var isQuiet: Bool { server.isDrained }
 
     func finishConnections() { server.finishConnections(at: now) }
-    func dropNewConnections() { server.dropNewcomers() }
+    func dropNewConnections() { server.dropNewConnections() }
 
     // MARK: Requests whose bodies are still arriving, and which have no handle yet
 
     func takeLargeBodies() -> [ConnectionID] { server.hasLargeBodies ? server.takeLargeBodies() : [] }
     func arrivingHead(on connection: ConnectionID) -> Request? { server.arriving(on: connection) }
-    func visitor(on connection: ConnectionID) -> Visitor { server.visitor(of: connection) }
+    func connectionInfo(on connection: ConnectionID) -> ConnectionInfo {
+        server.connectionInfo(of: connection)
+    }
 
     func rejectArriving(on connection: ConnectionID, _ response: Response) {
-        server.refuseArriving(on: connection, response, at: now)
+        server.rejectArriving(on: connection, response, at: now)
     }
 }
 
@@ -120,9 +122,9 @@ extension HTTPTransport: ClientTransport {
         return server.isStreaming(connection)
     }
 
-    func visitor(of handle: RequestHandle) -> Visitor {
-        guard let connection = handles.connection(of: handle) else { return Visitor() }
-        return server.visitor(of: connection)
+    func connectionInfo(of handle: RequestHandle) -> ConnectionInfo {
+        guard let connection = handles.connection(of: handle) else { return ConnectionInfo() }
+        return server.connectionInfo(of: connection)
     }
 
     var bufferedOutput: Int { server.bufferedOutput }
@@ -142,7 +144,7 @@ extension HTTPTransport: ClientTransport {
         server.limitUnsent(connection, to: bytes)
     }
 
-    func dropReaders(stalledFor duration: Instant.Span) {
+    func dropReaders(stalledFor duration: Instant.TimeAmount) {
         server.dropReaders(stalledFor: duration, at: now, into: &inbound)
     }
 
@@ -156,12 +158,12 @@ extension HTTPTransport: ClientTransport {
         server.beginLongPoll(on: connection)
     }
 
-    func expectLife(of handle: RequestHandle, within timeout: Instant.Span) {
+    func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {
         guard let connection = handles.openConnection(of: handle) else { return }
-        server.expectLife(of: connection, within: timeout)
+        server.enableKeepalive(on: connection, timeout: timeout)
     }
 
-    func silence(of handle: RequestHandle) -> Instant.Span {
+    func silence(of handle: RequestHandle) -> Instant.TimeAmount {
         guard let connection = handles.connection(of: handle) else { return .zero }
         return server.silence(of: connection)
     }

@@ -15,7 +15,7 @@ final class Responder: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let metrics: NodeMetrics
     private let doctor: Doctor
     private let quorum: QuorumMonitor
@@ -26,15 +26,15 @@ final class Responder: LoopComponent {
     /// Plans requests, and renders reads, writes and errors.
     private(set) var api: any ClientAPI
     /// Renders the resources that only the native API has.
-    private(set) var nativeAPI: NativeAPI
+    private(set) var nativeAPI: HTTPAPI
     /// Runs the close hooks of all components.
     private var onClosed: (RequestHandle) -> Void = { _ in }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, metrics: NodeMetrics, doctor: Doctor, quorum: QuorumMonitor,
+        inFlight: InFlightRequests, metrics: NodeMetrics, doctor: Doctor, quorum: QuorumMonitor,
         tracer: RequestTracer, clocks: ClockService, buffers: ResponseBuffers, auditor: AuditRecorder,
-        nativeAPI: NativeAPI
+        nativeAPI: HTTPAPI
     ) {
         self.environment = environment
         self.core = core
@@ -56,7 +56,7 @@ final class Responder: LoopComponent {
     }
 
     func updateMemberNames() {
-        nativeAPI.follow(members: roster.members.map(\.name))
+        nativeAPI.update(members: memberList.members.map(\.name))
         api = nativeAPI
     }
 
@@ -68,8 +68,8 @@ final class Responder: LoopComponent {
         if let request = inFlight.end(handle) { recordResponse(to: request, response) }
     }
 
-    func recordResponse(to request: RequestUnderWay, _ response: borrowing Response) {
-        metrics.answered(request, response.status, at: now)
+    func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
+        metrics.recordResponse(request, response.status, at: now)
         auditor.recordResponse(to: request, response)
     }
 
@@ -81,7 +81,7 @@ final class Responder: LoopComponent {
 
     func send(_ handle: RequestHandle, _ response: consuming Response) {
         if response.body.count > ResponseBuffers.largeOutputInKernel {
-            if response.body.count > LongBody.least { return sendInParts(handle, response) }
+            if response.body.count > ChunkedBody.threshold { return sendInParts(handle, response) }
             transport.limitUnsent(handle, to: ResponseBuffers.largeOutputInKernel)
         }
         recordResponse(on: handle, response)
@@ -91,11 +91,11 @@ final class Responder: LoopComponent {
 
     func reject(
         _ handle: RequestHandle, _ code: ProblemCode, _ traits: RequestTraits, detail: String? = nil,
-        requestID: RequestID? = nil, lag: Int64? = nil, explanation: AnswerContext.Explanation? = nil,
+        requestID: RequestID? = nil, lag: Int64? = nil, explanation: ResponseContext.Explanation? = nil,
         isExpected: Bool = false
     ) {
         // "No leader" in response to a query for the leader is not counted as a rejection.
-        if !isExpected { doctor.refused(code, at: now) }
+        if !isExpected { doctor.recordRejection(code, at: now) }
         var context = core.responseContext()
         context.requestID = requestID
         context.lagMilliseconds = lag
@@ -127,7 +127,7 @@ final class Responder: LoopComponent {
 
     /// Starts a response whose body is sent in chunks.
     func sendInParts(
-        _ handle: RequestHandle, _ head: consuming Response, length: Int? = nil, _ body: LongBody.Source
+        _ handle: RequestHandle, _ head: consuming Response, length: Int? = nil, _ body: ChunkedBody.Source
     ) {
         recordResponse(on: handle, head)
         addHeaders(to: &head, for: handle)
@@ -141,7 +141,7 @@ final class Responder: LoopComponent {
     func sendInParts(_ handle: RequestHandle, _ response: consuming Response) {
         let body = response.body
         response.body = []
-        sendInParts(handle, response, length: body.count, .bytes(body, given: 0))
+        sendInParts(handle, response, length: body.count, .bytes(body, sent: 0))
     }
 
     func rejectPeer(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
@@ -151,7 +151,7 @@ final class Responder: LoopComponent {
 
     /// Sends the gate's response, which reveals nothing about the cluster.
     func rejectUnprovenPeer(on handle: RequestHandle) {
-        let response = api.problem(.unprovenPeer, context: AnswerContext(revision: .zero))
+        let response = api.problem(.unprovenPeer, context: ResponseContext(revision: .zero))
         transport.respond(to: handle, response)
     }
 }

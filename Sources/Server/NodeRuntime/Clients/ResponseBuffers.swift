@@ -13,7 +13,7 @@ final class ResponseBuffers: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
     /// Large response bodies that are being sent.
-    private var bodies: [RequestHandle: LongBody] = [:]
+    private var bodies: [RequestHandle: ChunkedBody] = [:]
     /// Bytes that unsent responses may use. It follows the free memory.
     var limit = Int.max
 
@@ -30,7 +30,7 @@ final class ResponseBuffers: LoopComponent {
 
     var isEmpty: Bool { bodies.isEmpty }
 
-    func add(_ body: LongBody.Source, for handle: RequestHandle) { bodies[handle] = LongBody(body) }
+    func add(_ body: ChunkedBody.Source, for handle: RequestHandle) { bodies[handle] = ChunkedBody(body) }
 
     /// The memory of responses that clients have not read yet.
     var byteCount: Int { bodies.values.reduce(transport.bufferedOutput) { $0 + $1.byteCount } }
@@ -77,7 +77,7 @@ final class ResponseBuffers: LoopComponent {
     private func isReady(_ handle: RequestHandle) -> Bool {
         guard let body = bodies[handle] else { return false }
         let unsent = transport.outputCount(of: handle)
-        guard body.waiting == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
+        guard body.pendingChunk == nil ? unsent < Self.streamBuffer : unsent == 0 else { return false }
         return !body.needsMemory || hasSpareMemory
     }
 

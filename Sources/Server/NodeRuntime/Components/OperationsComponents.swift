@@ -55,8 +55,8 @@ struct OperationsComponents {
                 resources.stats() + Self.processStats(services, process) + backups.stats
             },
             replica: { [serviceState, consistency] in serviceState.stats + [consistency.stats] },
-            watchers: { (replica.watches.table.behind, replica.watches.table.count) },
-            rejectedConnections: { process.http.counters.refused },
+            watchers: { (replica.watches.table.unsyncedCount, replica.watches.table.count) },
+            rejectedConnections: { process.http.counters.rejected },
             peerVersion: { network.formatLevels.levels[$0]?.version })
         collector = DiagnosticsCollector(
             environment: services.environment, core: services.core, doctor: services.doctor,
@@ -81,16 +81,17 @@ struct OperationsComponents {
     }
 
     /// Descriptors, clock and certificates.
-    private static func processStats(_ services: RequestServices, _ process: ProcessResources) -> [any Judged]
+    private static func processStats(_ services: RequestServices, _ process: ProcessResources)
+        -> [any DiagnosticCheck]
     {
-        let (use, clock) = (ProcessUse.now(), services.clocks.wallClock)
-        let stats: [any Judged] = [
-            DescriptorFigures(
+        let (use, clock) = (ProcessUsage.now(), services.clocks.wallClock)
+        let stats: [any DiagnosticCheck] = [
+            DescriptorStats(
                 open: use.descriptors, limit: use.descriptorLimit, connections: process.http.openConnections,
-                mostConnections: process.http.maxConnections),
-            ClockFigures(correction: clock.isWrong ? .microseconds(Int(clock.correction)) : .zero),
+                maxConnections: process.http.maxConnections),
+            ClockStats(correction: clock.isWrong ? .microseconds(Int(clock.correction)) : .zero),
         ]
         return stats
-            + (process.serverSecrets?.figures(hasPeers: !services.environment.roster.peers.isEmpty) ?? [])
+            + (process.serverSecrets?.stats(hasPeers: !services.environment.memberList.peers.isEmpty) ?? [])
     }
 }

@@ -9,7 +9,7 @@ struct RequestServices {
     let transport: any ClientTransport
 
     /// The client requests in flight.
-    let inFlight = RequestsUnderWay()
+    let inFlight = InFlightRequests()
     /// The callers of the requests in flight, while authentication is enabled.
     let callers = Callers()
     /// Requests that wait for an event.
@@ -23,7 +23,7 @@ struct RequestServices {
     /// Observations for `parley doctor`.
     let doctor = Doctor()
     /// The recent state transitions of the node's algorithms.
-    let trail: TransitionTrail
+    let trail: TransitionLog
     /// The audit records in memory, and the audit file if there is one.
     let auditTrail: AuditTrail
 
@@ -40,15 +40,16 @@ struct RequestServices {
     let rateLimits: RateLimitEnforcer
 
     init(
-        core: ReplicaCore, transport: any ClientTransport, accounting: any ConnectionAccounting, gate: Gate,
-        datagrams: Datagrams, auditFile: AuditFile?, processID: UInt64
+        core: ReplicaCore, transport: any ClientTransport, accounting: any ConnectionAccounting,
+        gate: ConnectionAdmission,
+        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64
     ) {
         (environment, self.core, self.transport) = (core.environment, core, transport)
         let configuration = environment.configuration
         inboxes = Inboxes(
-            own: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
-        trail = TransitionTrail(process: processID)
-        auditTrail = AuditTrail(process: processID, isWritten: auditFile != nil)
+            localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
+        trail = TransitionLog(process: processID)
+        auditTrail = AuditTrail(process: processID, hasFile: auditFile != nil)
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(
             environment: environment, core: core, datagrams: datagrams, lagTracker: lagTracker)
@@ -61,7 +62,7 @@ struct RequestServices {
         responder = Responder(
             environment: environment, core: core, transport: transport, inFlight: inFlight, metrics: metrics,
             doctor: doctor, quorum: quorum, tracer: tracer, clocks: clocks, buffers: buffers,
-            auditor: auditor, nativeAPI: NativeAPI(configuration, environment.roster))
+            auditor: auditor, nativeAPI: HTTPAPI(configuration, environment.memberList))
         permissions = PermissionChecker(
             environment: environment, core: core, inFlight: inFlight, callers: callers)
         submitter = CommandSubmitter(

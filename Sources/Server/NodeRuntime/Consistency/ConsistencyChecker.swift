@@ -22,7 +22,7 @@ final class ConsistencyChecker: LoopComponent {
     /// The maximum number of waiting `/verify` requests. Further ones are rejected.
     private static let maxRequests = 64
     /// How long such a request waits while the node is not current with a leader.
-    private static let leaderTimeout = Instant.Span.seconds(3)
+    private static let leaderTimeout = Instant.TimeAmount.seconds(3)
 
     /// A client that waits for the first result of a round later than `after`.
     private struct Request {
@@ -149,16 +149,18 @@ final class ConsistencyChecker: LoopComponent {
     }
 
     /// The statistics for the doctor and the metrics.
-    var stats: ConsistencyFigures {
+    var stats: ConsistencyStats {
         let state = core.node.consistency
-        var stats = ConsistencyFigures()
+        var stats = ConsistencyStats()
         if let mismatch = state.undecided {
             stats.mismatchIndex = mismatch.round.index
             stats.digests = mismatch.reports.compactMap { report in
                 report.countedDigest.map { (name(of: report.node), $0) }
             }
         }
-        if core.node.canCompareStates, !roster.peers.isEmpty, !core.node.isRemoved, core.outOfService == nil {
+        if core.node.canCompareStates, !memberList.peers.isEmpty, !core.node.isRemoved,
+            core.outOfService == nil
+        {
             stats.age = now - (state.comparedAt ?? environment.startedAt)
         }
         return stats

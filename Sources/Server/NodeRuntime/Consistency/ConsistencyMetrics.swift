@@ -22,13 +22,12 @@ struct ConsistencyMetrics {
             help: "Time since the last state comparison, or since the node started; 0 if none is possible.")
     }
 
-    func set(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?, in metrics: inout Metrics)
-    {
-        var hasDiverged = figures.mismatchIndex != nil
+    func set(_ stats: ConsistencyStats, count: UInt64, _ reason: OutOfService?, in metrics: inout Metrics) {
+        var hasDiverged = stats.mismatchIndex != nil
         if case .diverged = reason { hasDiverged = true }
         metrics.set(outOfService, to: reason == nil ? 0 : 1)
         metrics.set(diverged, to: hasDiverged ? 1 : 0)
         metrics.set(comparisons, to: Int(clamping: count))
-        metrics.set(age, to: figures.age.seconds)
+        metrics.set(age, to: stats.age.seconds)
     }
 }

@@ -10,7 +10,7 @@ extension Plan {
     /// Whether the request is about the node rather than about the replicated data.
     var isDiagnostic: Bool {
         switch self {
-        case .answer, .transitions, .audit, .fault: true
+        case .response, .transitions, .audit, .fault: true
         // Checked again once the body is parsed.
         case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
         case .local(let plan):
@@ -36,7 +36,7 @@ final class OutOfServiceHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let doctor: Doctor
     private let streams: Streams
     private let responder: Responder
@@ -49,7 +49,7 @@ final class OutOfServiceHandler: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, doctor: Doctor, streams: Streams, responder: Responder,
+        inFlight: InFlightRequests, doctor: Doctor, streams: Streams, responder: Responder,
         validator: PeerValidator, reaper: StaleClientReaper
     ) {
         self.environment = environment
@@ -136,7 +136,7 @@ final class OutOfServiceHandler: LoopComponent {
         reaper.endStaleClients()
         for (handle, request) in inFlight.all where transport.isWaiting(handle) {
             if !request.hasEnded {
-                reject(handle, request.asked.isChange ? .outcomeUnknown : .outOfService, reason)
+                reject(handle, request.audited.isMutating ? .outcomeUnknown : .outOfService, reason)
             } else if streams.has(handle) {
                 transport.endStream(handle)
             } else {
@@ -163,10 +163,10 @@ final class OutOfServiceHandler: LoopComponent {
     }
 
     /// The service status for the doctor.
-    var stats: [any Judged] {
+    var stats: [any DiagnosticCheck] {
         guard let outOfService = core.outOfService else { return validator.foreignCallerStats }
         return [
-            OutOfServiceFigures(
+            OutOfServiceStats(
                 code: outOfService.code, reason: outOfService.reason, advice: outOfService.advice,
                 directory: configuration.dataDirectory)
         ]

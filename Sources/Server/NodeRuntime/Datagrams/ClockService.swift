@@ -12,15 +12,15 @@ import Wire
 final class ClockService: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     /// This node's logical clocks.
     private var logical: ProcessClocks
     /// Monitors and corrects the wall clock.
-    let wallClock = ClockWatch()
+    let wallClock = ClockMonitor()
     /// The requests in flight that carried a timestamp.
     private var timestamped: Set<RequestHandle> = []
 
-    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams) {
+    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport) {
         self.environment = environment
         self.core = core
         self.datagrams = datagrams
@@ -38,7 +38,7 @@ final class ClockService: LoopComponent {
 
     /// Sets the environment's wall-clock times at the start of a turn.
     func updateWallTime() {
-        environment.wall = wallClock.civilTime(at: now, datagrams.probes)
+        environment.wall = wallClock.wallTime(at: now, datagrams.probes)
         environment.logTime = wallClock.logTime(
             wall, after: core.node.replica.keyspace.lastTime, at: now, datagrams.probes)
     }
@@ -46,7 +46,7 @@ final class ClockService: LoopComponent {
     var stamp: Stamp { logical.stamp }
 
     func tick() { logical.tick(at: wall) }
-    func departure() -> HybridTime { logical.departure(at: wall) }
+    func departure() -> HybridTime { logical.timestampForSend(at: wall) }
     func observe(_ stamp: Stamp) throws(ClockError) { try logical.observe(stamp, at: wall) }
 
     /// Merges a peer's stamp, or records that the peer's clock is wrong.
@@ -54,7 +54,7 @@ final class ClockService: LoopComponent {
         do throws(ClockError) {
             try observe(stamp)
         } catch {
-            wallClock.refuse(error, of: name(of: peer), at: now)
+            wallClock.recordRejection(error, of: name(of: peer), at: now)
         }
     }
 
@@ -71,7 +71,7 @@ final class ClockService: LoopComponent {
         return logical.hybrid
     }
 
-    func status(after query: ClockQuestion) -> ClockStatus {
+    func status(after query: ClockQuery) -> ClockStatus {
         var rejection: ClockError?
         switch query {
         case .read, .now, .skew: break
@@ -82,8 +82,8 @@ final class ClockService: LoopComponent {
         var status = ClockStatus(
             wall: Clock.wallTime(), monotonic: now, errorBound: Clock.errorBound(), stamp: stamp)
         status.correction = wallClock.correction
-        status.refusal = rejection
-        datagrams.addOffsets(to: &status, roster)
+        status.rejection = rejection
+        datagrams.addOffsets(to: &status, memberList)
         return status
     }
 
@@ -94,7 +94,7 @@ final class ClockService: LoopComponent {
         do throws(ClockError) {
             try logical.follow(time, at: wall)
         } catch {
-            wallClock.refuse(error, of: name(of: envelope.from), at: now)
+            wallClock.recordRejection(error, of: name(of: envelope.from), at: now)
         }
     }
 }

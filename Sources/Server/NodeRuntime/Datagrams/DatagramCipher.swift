@@ -11,7 +11,7 @@ struct DatagramCipher: ~Copyable {
 
     private struct SessionKey {
         /// The index in ``keys`` of the key that it was derived from.
-        let origin: Int
+        let keyIndex: Int
         let salt: UInt64
         let key: [UInt8]
     }
@@ -22,15 +22,15 @@ struct DatagramCipher: ~Copyable {
     var followsPeers = false
 
     private let cluster: UInt64
-    private let own: NodeID
+    private let localID: NodeID
     private var aead = AEAD()
     private var sending: [Int: SessionKey] = [:]
     private var counter: UInt32
     /// The key of each peer's last authentic datagram.
     private var receiving: [NodeID: SessionKey] = [:]
 
-    init(cluster: UInt64, own: NodeID, counter: UInt32 = 0) {
-        (self.cluster, self.own, self.counter) = (cluster, own, counter)
+    init(cluster: UInt64, localID: NodeID, counter: UInt32 = 0) {
+        (self.cluster, self.localID, self.counter) = (cluster, localID, counter)
     }
 
     /// Returns nil if there is no key.
@@ -38,36 +38,38 @@ struct DatagramCipher: ~Copyable {
         guard !keys.isEmpty else { return nil }
         counter &+= 1
         if counter == 0 { sending = [:] }
-        let origin = followsPeers ? receiving[receiver]?.origin ?? 0 : 0
-        let session = sending[origin] ?? derive(from: origin, sender: own, salt: Self.randomSalt())
-        sending[origin] = session
-        var writer = ByteWriter(capacity: DatagramSeal.longestDatagram)
+        let keyIndex = followsPeers ? receiving[receiver]?.keyIndex ?? 0 : 0
+        let session = sending[keyIndex] ?? derive(from: keyIndex, sender: localID, salt: Self.randomSalt())
+        sending[keyIndex] = session
+        var writer = ByteWriter(capacity: DatagramCodec.maxDatagramBytes)
         writer.byte(Self.version)
-        writer.counter(own)
+        writer.counter(localID)
         writer.fixed(session.salt)
         writer.fixed(counter)
         let plaintext = [service.rawValue] + content
         writer.raw(
             aead.seal(
-                plaintext, key: session.key, nonce: Self.nonce(counter), associated: Self.name(receiver)))
+                plaintext, key: session.key, nonce: Self.nonce(counter),
+                associated: Self.associatedData(receiver)))
         return writer.take()
     }
 
     /// Decrypts a datagram that begins with ``version`` and comes from one of `peers`.
-    mutating func open(_ bytes: ArraySlice<UInt8>, from peers: Set<NodeID>) throws(DatagramRefusal)
+    mutating func open(_ bytes: ArraySlice<UInt8>, from peers: Set<NodeID>) throws(DatagramRejection)
         -> Datagram
     {
         var reader = ByteReader(bytes.dropFirst())
         guard let sender = try? reader.counter(NodeID.self), let salt = try? reader.fixed(UInt64.self),
             let counter = try? reader.fixed(UInt32.self),
-            (0...Datagram.longest).contains(reader.rest.count - AEAD.tagLength - 1)
+            (0...Datagram.maxContentBytes).contains(reader.rest.count - AEAD.tagLength - 1)
         else { throw .malformed }
         guard peers.contains(sender) else { throw .misdirected }
         guard !keys.isEmpty else { throw .unsealed }
         let known = receiving[sender].flatMap { $0.salt == salt ? [$0] : nil }
         for session in known ?? keys.indices.map({ derive(from: $0, sender: sender, salt: salt) }) {
             let plaintext = aead.open(
-                reader.rest, key: session.key, nonce: Self.nonce(counter), associated: Self.name(own))
+                reader.rest, key: session.key, nonce: Self.nonce(counter),
+                associated: Self.associatedData(localID))
             guard let plaintext else { continue }
             receiving[sender] = session
             guard let service = DatagramService(rawValue: plaintext[0]) else { throw .service }
@@ -78,20 +80,21 @@ struct DatagramCipher: ~Copyable {
 
     mutating func forget(_ peer: NodeID) { receiving[peer] = nil }
 
-    private func derive(from origin: Int, sender: NodeID, salt: UInt64) -> SessionKey {
+    private func derive(from keyIndex: Int, sender: NodeID, salt: UInt64) -> SessionKey {
         var writer = ByteWriter(capacity: 48)
         writer.raw("parley datagram key".utf8)
         for number in [cluster, sender.rawValue, salt] { writer.fixed(number) }
-        return SessionKey(origin: origin, salt: salt, key: Secret.hmac(writer.take(), key: keys[origin]))
+        return SessionKey(
+            keyIndex: keyIndex, salt: salt, key: Crypto.hmac(writer.take(), key: keys[keyIndex]))
     }
 
-    private static func randomSalt() -> UInt64 { Secret.random(8).reduce(0) { $0 << 8 | UInt64($1) } }
+    private static func randomSalt() -> UInt64 { Crypto.random(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
     private static func nonce(_ counter: UInt32) -> [UInt8] {
         (0..<12).map { UInt8(truncatingIfNeeded: counter >> (8 * $0)) }
     }
 
-    private static func name(_ node: NodeID) -> [UInt8] {
+    private static func associatedData(_ node: NodeID) -> [UInt8] {
         (0..<8).map { UInt8(truncatingIfNeeded: node.rawValue >> (8 * $0)) }
     }
 }
@@ -103,9 +106,9 @@ struct DatagramPolicy: Equatable {
     /// Whether all datagrams are encrypted, except those to ``plaintextPeers``.
     var encrypts = false
     /// The peers that can't decrypt because they are below format level 3.
-    var clearPeers: Set<NodeID> = []
+    var plaintextPeers: Set<NodeID> = []
     /// Whether unencrypted datagrams are accepted.
-    var acceptsClear = true
+    var acceptsPlaintext = true
     /// Whether some peers may have a cluster key and others none.
-    var isChangeover = false
+    var isMigrating = false
 }

@@ -11,27 +11,28 @@ import Watches
 /// This node's events.
 ///
 /// Only ``DatagramTransport`` owns it.
-final class EventLayer: FollowedLog {
-    private(set) var events: Events
+final class EventLayer: StreamableLog {
+    private(set) var events: EventGossip
     /// The origins and publication timestamps of the events received since the last ``takeArrived()``.
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
     static let topic = StreamTopic.events
     /// Whether an event has arrived since the flag was last taken.
-    private var hasNews = false
+    private var hasNewEvents = false
     private var nameOf: (NodeID) -> String
-    private var effects: [Events.Effect] = []
+    private var effects: [EventGossip.Effect] = []
     private var payloads: [(peer: NodeID, content: [UInt8])] = []
 
     /// `process` increases with each restart of the node.
     init(
-        own: NodeID, peers: [NodeID], process: UInt64, at now: Instant, nameOf: @escaping (NodeID) -> String
+        localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant,
+        nameOf: @escaping (NodeID) -> String
     ) {
         self.nameOf = nameOf
-        events = Events(own: own, process: process, peers: peers, seed: Entropy.seed(), at: now)
+        events = EventGossip(localID: localID, process: process, peers: peers, seed: Entropy.seed(), at: now)
     }
 
     /// Updates the set of peers.
-    func follow(_ peers: [NodeID], nameOf: @escaping (NodeID) -> String) {
+    func updatePeers(_ peers: [NodeID], nameOf: @escaping (NodeID) -> String) {
         self.nameOf = nameOf
         for peer in events.known where !peers.contains(peer) { _ = events.remove(peer) }
         for peer in peers { _ = events.add(peer) }
@@ -42,7 +43,7 @@ final class EventLayer: FollowedLog {
 
     func receive(_ content: ArraySlice<UInt8>, from peer: NodeID, at now: Instant) {
         events.receive(content, from: peer, at: now, into: &effects)
-        carryOut(at: now)
+        performEffects(at: now)
     }
 
     /// Sets the peers to which events are pushed.
@@ -50,14 +51,14 @@ final class EventLayer: FollowedLog {
 
     func wake(at now: Instant) {
         events.wake(at: now, into: &effects)
-        carryOut(at: now)
+        performEffects(at: now)
     }
 
     func publish(
-        topic: String, _ body: [UInt8], ttl: Instant.Span, at now: Instant
-    ) throws(EventRefusal) -> EventID {
+        topic: String, _ body: [UInt8], ttl: Instant.TimeAmount, at now: Instant
+    ) throws(EventRejection) -> EventID {
         let id = try events.publish(topic: topic, body: body, ttl: ttl, at: now, into: &effects)
-        carryOut(at: now)
+        performEffects(at: now)
         return id
     }
 
@@ -71,55 +72,56 @@ final class EventLayer: FollowedLog {
         return arrived
     }
 
-    func takeNews() -> Bool {
-        defer { hasNews = false }
-        return hasNews
+    func takeHasNewEvents() -> Bool {
+        defer { hasNewEvents = false }
+        return hasNewEvents
     }
 
     /// Returns the position at which a stream resumes after `id`, and whether this node knows that event.
-    func place(after id: EventID?) -> (place: UInt64, isKnown: Bool) {
+    func position(after id: EventID?) -> (place: UInt64, isKnown: Bool) {
         guard let id else { return (0, true) }
         guard let event = events.event(id) else { return (0, false) }
-        return (event.place, true)
+        return (event.position, true)
     }
 
-    var placed: UInt64 { events.placed }
+    var lastPosition: UInt64 { events.lastPosition }
 
-    func dropped(_ query: EventQuery) -> UInt64 { events.dropped }
+    func dropped(_ query: EventQuery) -> UInt64 { events.lastDroppedPosition }
 
-    func piece(
-        _ query: EventQuery, after place: UInt64, most: Int, bytes: Int, _ format: WatchFormat,
-        _ api: NativeAPI
-    ) -> LogPiece {
-        let found = events.stored(topic: query.topic, after: place, limit: most)
-        var piece = LogPiece(place: placed, isBehind: false)
+    func chunk(
+        _ query: EventQuery, after position: UInt64, limit: Int, bytes: Int, _ format: WatchFormat,
+        _ api: HTTPAPI
+    ) -> LogChunk {
+        let found = events.stored(topic: query.topic, after: position, limit: limit)
+        var chunk = LogChunk(position: lastPosition, hasMore: false)
         for (count, event) in found.enumerated() {
             if let view = view(of: event) {
-                piece.lines += api.line(of: view, format)
-                piece.count += 1
+                chunk.lines += api.line(of: view, format)
+                chunk.count += 1
             }
-            if count + 1 == most || piece.lines.count > bytes {
-                return LogPiece(lines: piece.lines, count: piece.count, place: event.place, isBehind: true)
+            if count + 1 == limit || chunk.lines.count > bytes {
+                return LogChunk(
+                    lines: chunk.lines, count: chunk.count, position: event.position, hasMore: true)
             }
         }
-        return piece
+        return chunk
     }
 
     /// Returns an event's API representation; nil if a node of another version published it.
     func view(of event: Event) -> EventView? {
-        guard let (event, stamp) = EventStamp.open(event) else { return nil }
+        guard let (event, stamp) = EventStamp.decode(event) else { return nil }
         return EventView(event: event, stamp: stamp, origin: nameOf(event.id.origin))
     }
 
-    private func carryOut(at now: Instant) {
+    private func performEffects(at now: Instant) {
         for effect in effects {
             switch effect {
             case .send(let peer, let content): payloads.append((peer, content))
             case .deliver(let event):
-                if event.id.origin != events.own, let stamp = EventStamp.open(event)?.stamp {
+                if event.id.origin != events.localID, let stamp = EventStamp.decode(event)?.stamp {
                     arrived.append((event.id.origin, stamp))
                 }
-                hasNews = true
+                hasNewEvents = true
             }
         }
         effects.removeAll(keepingCapacity: true)

@@ -8,14 +8,15 @@ import Primitives
 /// Runs the datagram timers, sends the datagrams, and logs what gossip has learned about the members.
 final class GossipDriver: LoopComponent {
     let environment: NodeEnvironment
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let faultControl: FaultControl?
     private let clocks: ClockService
     private let peerSender: PeerSender
     private let transitions: TransitionRecorder
 
     init(
-        environment: NodeEnvironment, datagrams: Datagrams, faultControl: FaultControl?, clocks: ClockService,
+        environment: NodeEnvironment, datagrams: DatagramTransport, faultControl: FaultControl?,
+        clocks: ClockService,
         peerSender: PeerSender, transitions: TransitionRecorder
     ) {
         self.environment = environment
@@ -50,22 +51,22 @@ final class GossipDriver: LoopComponent {
     /// Reports changes in gossip membership, links and clock trust.
     private func publishChanges() {
         for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
-        for step in clocks.wallClock.takeSteps(of: configuration.name) { transitions.record(step) }
+        for step in clocks.wallClock.takeTransitions(of: configuration.name) { transitions.record(step) }
         for (peer, cause, incarnation) in datagrams.links.takeConnected() {
             transitions.record(
-                TransitionTrail.Step(
-                    .link, of: roster.name(of: peer), from: cause == .answered ? .unknown : .connected,
+                TransitionLog.Step(
+                    .link, of: memberList.name(of: peer), from: cause == .answered ? .unknown : .connected,
                     to: .connected, cause
                 ).with("process", .text(String(incarnation, radix: 16))))
         }
-        guard !datagrams.news.isEmpty else { return }
-        for transition in datagrams.takeNews() {
-            let name = roster.name(of: transition.member)
+        guard !datagrams.transitions.isEmpty else { return }
+        for transition in datagrams.takeTransitions() {
+            let name = memberList.name(of: transition.member)
             if transition.to == .alive { peerSender.greet(transition.member) }
-            let reason = roster.words(for: transition.cause)
+            let reason = memberList.words(for: transition.cause)
             let process = String(transition.incarnation.process, radix: 16)
             transitions.record(
-                TransitionTrail.Step(
+                TransitionLog.Step(
                     .membership, of: name, from: transition.from, to: transition.to, transition.cause.kind,
                     reason: reason
                 ).with("incarnation", .text("\(process).\(transition.incarnation.refutation)")))
@@ -74,33 +75,33 @@ final class GossipDriver: LoopComponent {
     }
 }
 
-extension Datagrams {
+extension DatagramTransport {
     /// Returns this node's gossip view of its peers.
-    func status(_ roster: Roster, at now: Instant) -> GossipStatus {
-        var refused: [(reason: String, count: UInt64)] = []
-        for (reason, count) in counters.refused { refused.append((reason.rawValue, count)) }
+    func status(_ memberList: MemberList, at now: Instant) -> GossipStatus {
+        var rejected: [(reason: String, count: UInt64)] = []
+        for (reason, count) in counters.rejected { rejected.append((reason.rawValue, count)) }
         return GossipStatus(
             view: membership.view(at: now), counters: membership.counters,
-            names: Dictionary(uniqueKeysWithValues: roster.members.map { ($0.id, $0.name) }),
+            names: Dictionary(uniqueKeysWithValues: memberList.members.map { ($0.id, $0.name) }),
             datagrams: .init(
                 sent: counters.sent, unsent: counters.unsent,
                 received: counters.received,
-                refused: refused.sorted { $0.reason < $1.reason }),
+                rejected: rejected.sorted { $0.reason < $1.reason }),
             at: now, options: membership.options)
     }
 
     /// Adds the estimated offsets of the peers' clocks.
-    func addOffsets(to status: inout ClockStatus, _ roster: Roster) {
+    func addOffsets(to status: inout ClockStatus, _ memberList: MemberList) {
         let (now, clock) = (Clock.now(), Clock.wallMicroseconds())
-        status.rows = [roster.row(of: roster.own, probes.row(at: now, clock: clock), age: .zero)]
+        status.rows = [memberList.row(of: memberList.localID, probes.row(at: now, clock: clock), age: .zero)]
         for (node, reported) in probes.rows.sorted(by: { $0.key < $1.key }) {
-            status.rows.append(roster.row(of: node, reported.entries, age: now - reported.heard))
+            status.rows.append(memberList.row(of: node, reported.entries, age: now - reported.heard))
         }
         status.agreement = probes.agreement(at: now, clock: clock)
     }
 }
 
-extension Roster {
+extension MemberList {
     func name(of node: NodeID) -> String { member(node)?.name ?? "\(node)" }
 
     private func names(_ nodes: [NodeID]) -> String { nodes.map(name(of:)).joined(separator: ", ") }
@@ -114,20 +115,20 @@ extension Roster {
                 it did not respond to a probe; indirect probes through: \(helperNames), of which \(nacks) \
                 reported no response
                 """
-        case .rumour(let from, let source):
+        case .gossip(let from, let source):
             return "reported by \(name(of: from)), originally by \(name(of: source))"
         case .refuted(let from): return "it refuted the suspicion, as reported by \(name(of: from))"
-        case .ownWord: return "reported by the node itself"
+        case .selfReported: return "reported by the node itself"
         case .suspicionExpired(let by):
             return "it did not refute the suspicion in time; unreachable from \(names(by))"
         case .restarted(let from): return "it restarted, as reported by \(name(of: from))"
-        case .objected(let state, let source):
+        case .selfRefuted(let state, let source):
             return "it refutes the claim by \(name(of: source)) that it is \(state)"
-        case .told: return "it is shutting down"
+        case .leaveRequested: return "it is shutting down"
         }
     }
 
-    fileprivate func row(of node: NodeID, _ entries: [ClockProbes.Entry], age: Instant.Span)
+    fileprivate func row(of node: NodeID, _ entries: [ClockProbes.Entry], age: Instant.TimeAmount)
         -> ClockStatus.Row
     {
         var row = ClockStatus.Row(name: name(of: node), offsets: [], age: age)

@@ -20,17 +20,17 @@ final class DiagnosticsCollector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let doctor: Doctor
-    private let trail: TransitionTrail
-    private let datagrams: Datagrams
+    private let trail: TransitionLog
+    private let datagrams: DatagramTransport
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
     /// Measurements that other components own.
     struct Sources {
         /// Memory, disk, descriptors, clock, certificates and backups.
-        var process: () -> [any Judged]
+        var process: () -> [any DiagnosticCheck]
         /// Service state and consistency.
-        var replica: () -> [any Judged]
+        var replica: () -> [any DiagnosticCheck]
         var watchers: () -> (behind: Int, open: Int)
         var rejectedConnections: () -> UInt64
         /// The release of the peer with this link index.
@@ -38,8 +38,9 @@ final class DiagnosticsCollector: LoopComponent {
     }
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, trail: TransitionTrail,
-        datagrams: Datagrams, faultControl: FaultControl?, lagTracker: ReplicaLagTracker, sources: Sources
+        environment: NodeEnvironment, core: ReplicaCore, doctor: Doctor, trail: TransitionLog,
+        datagrams: DatagramTransport, faultControl: FaultControl?, lagTracker: ReplicaLagTracker,
+        sources: Sources
     ) {
         self.environment = environment
         self.core = core
@@ -54,13 +55,13 @@ final class DiagnosticsCollector: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.observe) { [self] in
             // Runs after the datagram timers, so that they have already noticed a process pause.
-            if doctor.nextLook <= now { sample() }
+            if doctor.nextSample <= now { sample() }
         }
     }
 
     /// This node's identity in its findings.
-    var reportingNode: Witness {
-        Witness(node: configuration.name, url: roster.ownMember.clientURL, time: wall)
+    var reportingNode: ReportingNode {
+        ReportingNode(node: configuration.name, url: memberList.localMember.clientURL, time: wall)
     }
 
     /// Returns the findings about this node and the replicated state. The result is cached briefly, so
@@ -70,96 +71,101 @@ final class DiagnosticsCollector: LoopComponent {
 
         let stats =
             sources.process() + clusterStats() + linkStats() + sources.replica()
-        let shared = SharedFigures(keyspace: core.node.replica.keyspace, time: wall)
+        let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
-            own: stats.flatMap { $0.findings(by: reportingNode) },
-            shared: shared.all(trail.newest(TransitionTrail.most, of: .task)) { [doctor, now] in
+            local: stats.flatMap { $0.findings(by: reportingNode) },
+            shared: shared.all(trail.newest(TransitionLog.capacity, of: .task)) { [doctor, now] in
                 doctor.growth(of: $0, at: now)
-            }.map { need, stats in (need, stats.findings(by: reportingNode)) })
+            }.map { permission, stats in (permission, stats.findings(by: reportingNode)) })
         doctor.diagnosis = (found, now + .milliseconds(500))
         return found
     }
 
     /// Checks of clients, leadership and replicas.
-    private func clusterStats() -> [any Judged] {
-        let times = trail.newest(TransitionTrail.most, of: .raft).filter {
-            wall.milliseconds - $0.time.milliseconds < LeaderFigures.memory.milliseconds
+    private func clusterStats() -> [any DiagnosticCheck] {
+        let times = trail.newest(TransitionLog.capacity, of: .raft).filter {
+            wall.milliseconds - $0.time.milliseconds < LeaderStats.window.milliseconds
         }
-        let causes = times.map(\.cause).filter(LeaderFigures.reasons.contains)
-        var stats: [any Judged] = [
-            RefusalFigures(counts: doctor.lastRefusals(at: now)),
-            WatcherFigures(
+        let causes = times.map(\.cause).filter(LeaderStats.reasons.contains)
+        var stats: [any DiagnosticCheck] = [
+            RejectionStats(counts: doctor.recentRejections(at: now)),
+            WatcherStats(
                 behind: sources.watchers().behind, open: sources.watchers().open,
                 for: doctor.watchersBehindSince.map { now - $0 } ?? .zero),
-            LeaderFigures(
+            LeaderStats(
                 changes: doctor.leaderChanges.map { now - $0 },
                 causes: Dictionary(grouping: causes) { $0 }.mapValues(\.count)),
         ]
-        if let missingVote = core.missingVote { stats.append(StandingFigures.withoutVote(missingVote)) }
+        if let missingVote = core.missingVote { stats.append(ReplicaStats.withoutVote(missingVote)) }
         if let active = faultControl?.table.faults, !active.isEmpty {
-            stats.append(FaultFigures(active.map { roster.words($0.fault.kind) }))
+            stats.append(FaultStats(active.map { memberList.describe($0.fault.kind) }))
         }
         return stats + lagStats()
     }
 
     /// On the leader, the lagging replicas. A newly elected leader does not know them yet.
-    private func lagStats() -> [any Judged] {
+    private func lagStats() -> [any DiagnosticCheck] {
         let raft = core.node.replica.raft
         guard raft.role == .leader, let leaderSince = core.leaderSince,
             wall.milliseconds - leaderSince.milliseconds > 3_000
         else { return [] }
         let copies = lagTracker.refresh()
-        return raft.peers.filter { copies.late.contains($0.id) }.map { peer in
-            StandingFigures.behind(
+        return raft.peers.filter { copies.lagging.contains($0.id) }.map { peer in
+            ReplicaStats.behind(
                 peer: name(of: peer.id), entries: Int(raft.lastIndex.rawValue &- peer.match.rawValue),
                 copies.age(of: peer, commit: raft.commit, now: now))
         }
     }
 
     /// Checks of the links to the peers and of their DNS lookups.
-    private func linkStats() -> [any Judged] {
+    private func linkStats() -> [any DiagnosticCheck] {
         let view = datagrams.membership.view(at: now)
-        var stats: [any Judged] = doctor.names.filter { roster.member($0.key) != nil }.map(\.value)
+        var stats: [any DiagnosticCheck] = doctor.lookups.filter { memberList.member($0.key) != nil }.map(
+            \.value)
         if let pause = doctor.pause {
-            stats.append(PauseFigures(length: pause.length, ended: now - pause.ended))
+            stats.append(PauseStats(length: pause.length, ended: now - pause.ended))
         }
         for member in view.members {
-            guard let peer = roster.member(member.id) else { continue }
-            let bandwidth = core.node.linkPlace(member.id).flatMap { core.node.links[$0].thinness(at: now) }
+            guard let peer = memberList.member(member.id) else { continue }
+            let bandwidth = core.node.linkIndex(member.id).flatMap {
+                core.node.links[$0].lowBandwidthEstimate(at: now)
+            }
             stats.append(
-                LineFigures(
-                    to: peer.name, at: peer.host, cut: member.cut, roundTrip: doctor.roundTrip(to: member.id),
-                    carries: bandwidth))
+                LinkStats(
+                    to: peer.name, at: peer.host, blocked: member.cut,
+                    roundTrip: doctor.roundTrip(to: member.id),
+                    bytesPerSecond: bandwidth))
         }
         return stats
     }
 
     /// Returns the members' status, based on their responses to the health query.
     func memberStats(
-        _ answers: [NodeID: (answer: MemberFigures.Answer, report: Report?)], hasVote: Bool
-    ) -> MemberFigures {
+        _ responses: [NodeID: (answer: MembershipStats.QueryResult, report: Report?)], hasVote: Bool
+    ) -> MembershipStats {
         let voters = core.node.replica.raft.configuration.voters
         let view = datagrams.membership.view(at: now)
-        var stats = MemberFigures()
+        var stats = MembershipStats()
         stats.voters = voters.count
-        stats.hasVote = hasVote && voters.contains(roster.own)
+        stats.hasVote = hasVote && voters.contains(memberList.localID)
         stats.leader = core.leaderHint?.name
         stats.leaderless = doctor.leaderlessSince.map { now - $0 } ?? .zero
         stats.version = parleyVersion
-        stats.peers = roster.peers.map { known in
-            var peer = MemberFigures.Peer(name: known.name, url: known.url)
-            let (answer, report) = answers[known.id] ?? (.none, nil)
+        stats.peers = memberList.peers.map { known in
+            var peer = MembershipStats.Peer(name: known.name, url: known.url)
+            let (response, report) = responses[known.id] ?? (.none, nil)
             let lacksVote = report?.findings.contains { $0.code == Finding.Code.noVote.rawValue } ?? false
-            peer.answer = answer
+            peer.queryResult = response
             peer.hasVote = voters.contains(known.id) && !lacksVote
-            let index = core.node.linkPlace(known.id)
+            let index = core.node.linkIndex(known.id)
             let member = view.members.first { $0.id == known.id }
-            let heard = [index.flatMap { core.node.links[$0].lastHeard }, member?.heard].compactMap { $0 }
-                .max()
-            peer.silence = heard.map { now - $0 }
-            peer.isHeardByOthers = member?.reach == .indirect
-            if member?.reach == Reach.none {
-                peer.lostDatagrams = now - (member?.heard ?? environment.startedAt)
+            let lastHeard = [index.flatMap { core.node.links[$0].lastContact }, member?.lastHeard].compactMap
+            { $0 }
+            .max()
+            peer.silence = lastHeard.map { now - $0 }
+            peer.isReachableByOthers = member?.reachability == .indirect
+            if member?.reachability == Reachability.none {
+                peer.lostDatagrams = now - (member?.lastHeard ?? environment.startedAt)
             }
             peer.version = index.flatMap { sources.peerVersion($0) }
             return peer
@@ -169,8 +175,8 @@ final class DiagnosticsCollector: LoopComponent {
 
     /// Samples the conditions that only become visible over time.
     private func sample() {
-        doctor.note(datagrams.membership.view(at: now))
-        doctor.look(
+        doctor.record(datagrams.membership.view(at: now))
+        doctor.sample(
             at: now, hasLeader: core.leaderHint != nil, watchersBehind: sources.watchers().behind,
             refusedConnections: sources.rejectedConnections(),
             queues: core.node.replica.keyspace.queues(limit: Doctor.queues))
@@ -179,17 +185,17 @@ final class DiagnosticsCollector: LoopComponent {
 
 extension MemberView {
     /// The direction that fails although other nodes reach the member. A few lost datagrams are tolerated.
-    fileprivate var cut: LineFigures.Cut? {
+    fileprivate var cut: LinkStats.BlockedDirection? {
         guard missed >= 3 else { return nil }
         return switch diagnosis {
-        case .onewayTo: .there
-        case .onewayFrom: .back
+        case .onewayTo: .outbound
+        case .onewayFrom: .inbound
         default: nil
         }
     }
 }
 
-extension Roster.Member {
+extension MemberList.Member {
     /// The host in its URL.
     fileprivate var host: String {
         let authority = url.split(separator: "/").last ?? ""

@@ -23,7 +23,7 @@ final class DiagnosticsEndpoint: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let peerChannel: any PeerChannel
     private let faultControl: FaultControl?
     private let responder: Responder
@@ -32,11 +32,12 @@ final class DiagnosticsEndpoint: LoopComponent {
     private let collector: DiagnosticsCollector
     private let memoryBreakdown: () -> MemoryBreakdown
     /// The query to the peers that is in flight.
-    private var query: Consultation?
+    private var query: PeerHealthQuery?
     private var queryCount: UInt64 = 0
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, gate: Gate,
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        gate: ConnectionAdmission,
         peerChannel: any PeerChannel, faultControl: FaultControl?, responder: Responder,
         permissions: PermissionChecker, validator: PeerValidator, collector: DiagnosticsCollector,
         memoryBreakdown: @escaping () -> MemoryBreakdown
@@ -57,32 +58,33 @@ final class DiagnosticsEndpoint: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in query?.deadline ?? .never }
         scheduler.on(.wake) { [self] in if let deadline = query?.deadline, deadline <= now { finishQuery() } }
-        scheduler.onRequestClosed { [self] handle in query?.askers.removeAll { $0.handle == handle } }
+        scheduler.onRequestClosed { [self] handle in query?.clients.removeAll { $0.handle == handle } }
     }
 
     /// Handles a doctor request. Requests that arrive during a peer query share its result.
     func serve(_ traits: RequestTraits, on handle: RequestHandle) {
         if query == nil { query = queryPeers() }
-        query?.askers.append((handle, traits))
-        if query?.open.isEmpty == true { finishQuery() }
+        query?.clients.append((handle, traits))
+        if query?.pending.isEmpty == true { finishQuery() }
     }
 
-    private func queryPeers() -> Consultation {
-        var consultation = Consultation(deadline: now + Consultation.patience)
-        for peer in roster.peers {
-            consultation.answers[peer.id] = (.none, nil)
+    private func queryPeers() -> PeerHealthQuery {
+        var consultation = PeerHealthQuery(deadline: now + PeerHealthQuery.timeout)
+        for peer in memberList.peers {
+            consultation.responses[peer.id] = (.none, nil)
             // An injected partition in either direction blocks the request or its response.
             if let table = faultControl?.table,
-                table.cuts(roster.own, peer.id, at: now) || table.cuts(peer.id, roster.own, at: now)
+                table.isBlocked(memberList.localID, peer.id, at: now)
+                    || table.isBlocked(peer.id, memberList.localID, at: now)
             {
                 continue
             }
             queryCount += 1
             let number = Self.firstQueryNumber | queryCount
-            let body = validator.queryBody(from: roster.own, to: peer.id)
+            let body = validator.queryBody(from: memberList.localID, to: peer.id)
             let url = peer.url + Self.peerPath + validator.historyQuery
             if peerChannel.post(.send(peer: peer.id, batch: number, url: url, body: body)) {
-                consultation.open[number] = peer.id
+                consultation.pending[number] = peer.id
             }
         }
         return consultation
@@ -92,16 +94,16 @@ final class DiagnosticsEndpoint: LoopComponent {
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         let peer = validator.sender(in: request)
         if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
-        if gate.hasOnlyRestoreProof(request, from: transport.visitor(of: handle)) {
+        if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
             return responder.rejectUnprovenPeer(on: handle)
         }
-        guard let peer, roster.member(peer) != nil else {
+        guard let peer, memberList.member(peer) != nil else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "the request is for another node; this is \(roster.own)")
+                handle, .misdirectedHost, "the request is for another node; this is \(memberList.localID)")
         }
         var json = JSONWriter()
         json.beginObject()
-        Report(of: configuration.name, collector.diagnose().own).write(to: &json)
+        Report(of: configuration.name, collector.diagnose().local).write(to: &json)
         json.endObject()
         let response = Response(status: 200, contentType: "application/json", body: json.take())
         transport.respond(to: handle, response)
@@ -111,7 +113,7 @@ final class DiagnosticsEndpoint: LoopComponent {
     func handleReport(_ event: PeerReport) -> Bool {
         let range = Self.firstQueryNumber..<Self.firstQueryNumber << 1
         switch event {
-        case .answered(let peer, let number, let status, let body) where range.contains(number):
+        case .responded(let peer, let number, let status, let body) where range.contains(number):
             let report = status == 200 ? Report(parsing: body) : nil
             let isForeign = validator.isHistoryRejected(status, body, by: peer)
             recordReply(
@@ -124,18 +126,20 @@ final class DiagnosticsEndpoint: LoopComponent {
         return true
     }
 
-    private static func classify(_ status: Int, _ body: [UInt8], isReport: Bool) -> MemberFigures.Answer {
-        if isReport { return .told }
+    private static func classify(_ status: Int, _ body: [UInt8], isReport: Bool)
+        -> MembershipStats.QueryResult
+    {
+        if isReport { return .reported }
         // Earlier releases respond like this to an unknown peer route.
         if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") { return .tooOld }
-        return status == 421 || status == 404 || status == 200 ? .stranger : .refused(status: status)
+        return status == 421 || status == 404 || status == 200 ? .wrongNode : .rejected(status: status)
     }
 
-    private func recordReply(_ answer: (MemberFigures.Answer, Report?), to number: UInt64) {
+    private func recordReply(_ response: (MembershipStats.QueryResult, Report?), to number: UInt64) {
         // A late response is ignored.
-        guard let peer = query?.open.removeValue(forKey: number) else { return }
-        query?.answers[peer] = answer
-        if query?.open.isEmpty == true { finishQuery() }
+        guard let peer = query?.pending.removeValue(forKey: number) else { return }
+        query?.responses[peer] = response
+        if query?.pending.isEmpty == true { finishQuery() }
     }
 
     /// Ends the peer query and sends the report to all waiting clients.
@@ -143,13 +147,13 @@ final class DiagnosticsEndpoint: LoopComponent {
         guard let consultation = query else { return }
         query = nil
         let diagnosis = collector.diagnose()
-        let members = collector.memberStats(consultation.answers, hasVote: core.missingVote == nil)
-        let peerReports = consultation.answers.values.compactMap(\.report)
+        let members = collector.memberStats(consultation.responses, hasVote: core.missingVote == nil)
+        let peerReports = consultation.responses.values.compactMap(\.report)
         let own =
             members.findings(by: collector.reportingNode)
-            + members.relevant(diagnosis.own + peerReports.flatMap(\.findings))
+            + members.relevant(diagnosis.local + peerReports.flatMap(\.findings))
         let unknown = members.unknown + peerReports.flatMap(\.unknown)
-        for (handle, traits) in consultation.askers {
+        for (handle, traits) in consultation.clients {
             let shared = diagnosis.shared.filter {
                 permissions.servesData && permissions.allows($0.need, on: handle)
             }.flatMap(

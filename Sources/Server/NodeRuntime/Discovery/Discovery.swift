@@ -5,14 +5,14 @@ import Synchronization
 import WAL
 
 /// Asks a running cluster to add this node and fills its data directory: the client side of `--join`.
-public typealias Admission = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
+public typealias JoinHandler = @Sendable (_ urls: [String], _ replacing: String?) throws -> Void
 
 /// Looks for the cluster of a node whose data directory is empty, and prepares the directory accordingly.
 final class Discovery: Sendable {
     /// How long a node that can't bootstrap looks for its cluster.
-    private static let timeout = Instant.Span.seconds(60)
+    private static let timeout = Instant.TimeAmount.seconds(60)
     /// A leader sends a request with every heartbeat, so a caller that is silent for this long is gone.
-    private static let callerLifetime = Instant.Span.seconds(3)
+    private static let callerLifetime = Instant.TimeAmount.seconds(3)
     private static let maxCallers = 4
 
     let planner: StartPlanner
@@ -21,13 +21,13 @@ final class Discovery: Sendable {
     let process = hexadecimal(Entropy.seed(), digits: 16)
 
     private let configuration: NodeConfiguration
-    private let admit: Admission
-    private let report: @Sendable (NodeNews) -> Void
+    private let admit: JoinHandler
+    private let report: @Sendable (NodeLogEvent) -> Void
     private let callers = Mutex<[(seed: Seed, calledAt: Instant)]>([])
 
     init(
-        _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping Admission,
-        report: @escaping @Sendable (NodeNews) -> Void
+        _ configuration: NodeConfiguration, _ keyring: PeerKeyring, admit: @escaping JoinHandler,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(StartError) {
         planner = try StartPlanner(configuration)
         self.keyring = keyring
@@ -36,7 +36,7 @@ final class Discovery: Sendable {
 
     /// Records a peer that has sent messages. It may be the only usable seed when the flags name only former
     /// members.
-    func noteCaller(at url: String?, of cluster: ClusterID) {
+    func recordCaller(at url: String?, of cluster: ClusterID) {
         guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }) else { return }
         callers.withLock { callers in
             callers.removeAll { $0.seed.url == url }
@@ -50,26 +50,26 @@ final class Discovery: Sendable {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         let start = Clock.now()
         // If the node is a member that has lost its disk, the leader's heartbeats arrive within this time.
-        if planner.isSoleFounder { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
-        var warnsAt = start + .seconds(3)
+        if planner.bootstrapsAlone { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
+        var nextWarning = start + .seconds(3)
         while true {
-            var obstacle: String
+            var failure: String
             switch planner.plan(callers: recentCallers, probe: { probe.view(at: $0) }) {
             case .asConfigured: return
             case .join(let urls, let replaced): return try admit(urls, replaced)
-            case .wait(let reason): obstacle = reason
+            case .wait(let reason): failure = reason
             case .rejoin(let id, let url):
                 do throws(StartError) {
                     return try rejoin(as: id, from: url, &probe)
                 } catch {
-                    obstacle = error.line
+                    failure = error.message
                 }
             }
-            obstacle = "the data directory is empty and no cluster can be joined: \(obstacle)"
-            guard Clock.now() < start + Self.timeout else { throw ClusterUnavailable(description: obstacle) }
-            if Clock.now() >= warnsAt {
-                warnsAt = Clock.now() + .seconds(20)
-                report(.warning(obstacle))
+            failure = "the data directory is empty and no cluster can be joined: \(failure)"
+            guard Clock.now() < start + Self.timeout else { throw ClusterUnavailable(description: failure) }
+            if Clock.now() >= nextWarning {
+                nextWarning = Clock.now() + .seconds(20)
+                report(.warning(failure))
             }
             CurrentThread.sleep(for: .milliseconds(200))
         }
@@ -104,10 +104,10 @@ final class Discovery: Sendable {
         report(.notice("the cluster lists this node as a member: copying the state from \(url)"))
         let file = configuration.dataDirectory + "/joining.parley"
         defer { try? Files.remove(file) }
-        var reportsAt = Clock.now() + .seconds(5)
+        var nextReport = Clock.now() + .seconds(5)
         func progress(_ work: String, _ bytes: Int, _ total: Int?) {
-            guard Clock.now() >= reportsAt else { return }
-            reportsAt = Clock.now() + .seconds(5)
+            guard Clock.now() >= nextReport else { return }
+            nextReport = Clock.now() + .seconds(5)
             report(.notice("rejoining: \(work) \(bytes >> 20) MiB" + (total.map { " of \($0 >> 20)" } ?? "")))
         }
         do {
@@ -116,7 +116,7 @@ final class Discovery: Sendable {
             throw .failure("\(error)")
         }
         try probe.saveCheckpoint(from: url, to: file, progress: progress)
-        _ = try joinCluster(configuration, as: id.rawValue, with: file, hasVote: false, telling: progress)
+        _ = try joinCluster(configuration, as: id.rawValue, with: file, hasVote: false, progress: progress)
         try? Files.remove(configuration.dataDirectory + "/joining")
     }
 }

@@ -23,7 +23,7 @@ final class DiscoveryHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let responder: Responder
     private let permissions: PermissionChecker
     private let authenticator: Authenticator
@@ -31,7 +31,8 @@ final class DiscoveryHandler: LoopComponent {
     private var search: DiscoveryWatch?
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, gate: Gate,
+        environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
+        gate: ConnectionAdmission,
         responder: Responder, permissions: PermissionChecker, authenticator: Authenticator
     ) {
         self.environment = environment
@@ -55,35 +56,35 @@ final class DiscoveryHandler: LoopComponent {
 
     /// Whether the node has neither a log entry nor a vote, so that it loses nothing by restarting.
     var isBlank: Bool {
-        core.eligibility.standing?.hasVote == false && core.node.replica.raft.lastIndex == .zero
+        core.eligibility.voterState?.hasVote == false && core.node.replica.raft.lastIndex == .zero
     }
 
     /// Responds to `GET /peer/cluster`.
     func describeCluster(_ request: Request, on handle: RequestHandle) {
         guard
-            !gate.keyring.isEnforced || gate.isProvenPeer(request, from: transport.visitor(of: handle))
+            !gate.keyring.isEnforced || gate.isProvenPeer(request, from: transport.connectionInfo(of: handle))
                 || mayAddMembers(request, on: handle)
         else {
             return responder.rejectPeer(handle, .unprovenPeer, "the token may not administer the cluster")
         }
         let state = core.node.replica
         var view = ClusterView(
-            node: configuration.name, cluster: roster.cluster, clusterName: configuration.clusterName)
-        view.members = state.keyspace.memberList.staying.map {
+            node: configuration.name, cluster: memberList.cluster, clusterName: configuration.clusterName)
+        view.members = state.keyspace.memberList.active.map {
             .init(id: $0.id, name: $0.name, url: $0.url)
         }
         let current = state.raft.isReady ? now : state.currentAsOf
         view.isCurrent =
             current.map { now - $0 <= configuration.electionTimeout } == true && core.outOfService == nil
             && !core.node.isRemoved && !environment.isStopping
-        view.leaderURL = roster.peers.first { $0.id == state.raft.leader }?.url
+        view.leaderURL = memberList.peers.first { $0.id == state.raft.leader }?.url
         view.appliedIndex = state.keyspace.appliedIndex
         let checkpoint = state.checkpoint.position
         (view.checkpointIndex, view.checkpointTerm) = (checkpoint.index, checkpoint.term)
         if let wanted = request.peerParameter("checkpoint").flatMap({ UInt64($0) }),
             checkpoint.index < min(LogIndex(wanted), view.appliedIndex)
         {
-            core.node.wantCheckpoint(at: now, wall: logTime)
+            core.node.requestCheckpoint(at: now, wall: logTime)
         }
         let response = Response(status: 200, contentType: "application/json", body: view.encode())
         transport.respond(to: handle, response)
@@ -91,22 +92,24 @@ final class DiscoveryHandler: LoopComponent {
 
     /// Whether a request comes from a user who could add the node anyway.
     private func mayAddMembers(_ request: Request, on handle: RequestHandle) -> Bool {
-        guard let principal = authenticator.principal(inHeadOf: request, from: transport.visitor(of: handle))
+        guard
+            let principal = authenticator.principal(
+                inHeadOf: request, from: transport.connectionInfo(of: handle))
         else { return false }
-        return permissions.authorizer(principal).allows(Need(.admin, .cluster))
+        return permissions.authorizer(principal).allows(RequiredPermission(.admin, .cluster))
     }
 
     /// Passes the sender of a peer request to discovery, if it is running.
     func recordCaller(_ request: Request, of cluster: ClusterID, on handle: RequestHandle) {
-        guard let search, gate.isProvenPeer(request, from: transport.visitor(of: handle)) else {
+        guard let search, gate.isProvenPeer(request, from: transport.connectionInfo(of: handle)) else {
             return
         }
-        search.discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: cluster)
+        search.discovery.recordCaller(at: request.fieldText("parley-peer-url"), of: cluster)
     }
 
     /// Ends the search once the node has data, or a peer has recognised it as a member.
     private func endSearchIfSettled() {
-        guard !isBlank || core.eligibility.founding?.isReplaced == true else { return }
+        guard !isBlank || core.eligibility.bootstrap?.isReplaced == true else { return }
         stopSearch()
         search = nil
     }

@@ -7,7 +7,7 @@ struct PeerProbe: ~Copyable {
     /// The header by which a starting process recognises its own responses.
     static var processHeader: StaticString { "Parley-Process" }
     /// How long a node may take to write a checkpoint.
-    private static let checkpointTimeout = Instant.Span.seconds(600)
+    private static let checkpointTimeout = Instant.TimeAmount.seconds(600)
     private static let rejection = "requires https, or rejects this node's cluster key or certificate"
     private static let noDelivery =
         "requires authentication, and does not reach this node at the URL of its member: start it there, or "
@@ -47,7 +47,7 @@ struct PeerProbe: ~Copyable {
             if hasSecret { return nil }
             switch secrets.request(offer, from: url, isMember: seeds.contains(url)) {
             case 404: return .notMember
-            case 409: return .namesake
+            case 409: return .sameName
             default: break
             }
             let deadline = Clock.now() + .seconds(1)
@@ -73,7 +73,7 @@ struct PeerProbe: ~Copyable {
 
     /// Saves a checkpoint that holds everything that the node at `url` has applied by now.
     mutating func saveCheckpoint(
-        from url: String, to path: String, progress: BackupListener
+        from url: String, to path: String, progress: BackupProgressHandler
     ) throws(StartError) {
         // The join token may have been enough for the view, but it gives no access to checkpoints. If this
         // fails, the copy fails too.
@@ -96,7 +96,7 @@ struct PeerProbe: ~Copyable {
                 progress("saved", offset, total)
             }
         } catch {
-            throw .failure("can't copy \(source): \((error as? StartError)?.line ?? "\(error)")")
+            throw .failure("can't copy \(source): \((error as? StartError)?.message ?? "\(error)")")
         }
     }
 
@@ -117,8 +117,8 @@ struct PeerProbe: ~Copyable {
         throw .failure("\(url) has not written a checkpoint within ten minutes")
     }
 
-    private func call(_ url: String) -> HTTPCall {
-        var call = HTTPCall("GET", url)
+    private func call(_ url: String) -> CurlRequest {
+        var call = CurlRequest("GET", url)
         call.headers = keyring.headers
         return call
     }

@@ -25,7 +25,7 @@ enum ProbeResult: Sendable, Equatable {
     /// The peer requires credentials, and has no member with this node's name.
     case notMember
     /// The peer requires credentials, and has the same name as this node.
-    case namesake
+    case sameName
     /// The peer requires credentials that this node could not provide, for this reason.
     case refused(String)
     case unreachable(String)
@@ -50,18 +50,18 @@ enum StartPlan: Sendable, Equatable {
 struct StartPlanner: Sendable {
     private let configuration: NodeConfiguration
     /// The members and IDs that the flags define for a bootstrap.
-    private let listed: Roster
+    private let listed: MemberList
 
     init(_ configuration: NodeConfiguration) throws(StartError) {
         self.configuration = configuration
-        listed = try Roster(configuration)
+        listed = try MemberList(configuration)
     }
 
     /// Whether `--cluster` names this node among others, so that it may bootstrap with them.
-    var isCofounder: Bool { listed.members.count > 1 }
+    var bootstrapsWithPeers: Bool { listed.members.count > 1 }
 
     /// Whether the node bootstraps a cluster by itself if it finds none.
-    var isSoleFounder: Bool { !isCofounder && joinURLs.isEmpty }
+    var bootstrapsAlone: Bool { !bootstrapsWithPeers && joinURLs.isEmpty }
 
     /// The seeds from the flags.
     var seeds: [Seed] {
@@ -72,22 +72,22 @@ struct StartPlanner: Sendable {
 
     /// Excludes the node's own URL, so that a cluster's first node can have the same `--join` as the others.
     private var joinURLs: [String] {
-        configuration.joinURLs.filter { $0 != listed.ownMember.url && $0 != configuration.advertise }
+        configuration.joinURLs.filter { $0 != listed.localMember.url && $0 != configuration.advertise }
     }
 
     /// Probes the seeds in order until one of them decides.
     func plan(callers: [Seed], probe: (String) -> ProbeResult) -> StartPlan {
-        var obstacles: [String] = []
+        var reasons: [String] = []
         for seed in seeds + callers {
             switch plan(seed, probe(seed.url), probe) {
-            case .wait(let reason)?: obstacles.append("\(seed.url) \(reason)")
+            case .wait(let reason)?: reasons.append("\(seed.url) \(reason)")
             case let plan?: return plan
             case nil: break
             }
         }
         // Bootstrap members have their own protocol, which proceeds only if all of them are empty.
-        if isCofounder || (isSoleFounder && obstacles.isEmpty) { return .asConfigured }
-        return .wait(obstacles.isEmpty ? "--join leads only to this node" : obstacles.joined(separator: "; "))
+        if bootstrapsWithPeers || (bootstrapsAlone && reasons.isEmpty) { return .asConfigured }
+        return .wait(reasons.isEmpty ? "--join leads only to this node" : reasons.joined(separator: "; "))
     }
 
     /// Returns nil if the seed gives no information about this node's cluster.
@@ -100,11 +100,11 @@ struct StartPlanner: Sendable {
         case .unsupported where seed.source == .join, .notMember where seed.source == .join:
             return admission(replacing: configuration.replaces)
         case .notMember: return nil
-        case .namesake: return isRelevant ? .wait("has this node's name") : nil
+        case .sameName: return isRelevant ? .wait("has this node's name") : nil
         case .unsupported:
             return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
         case .view(let view):
-            guard belongsHere(view, at: seed) else { return nil }
+            guard isSameCluster(view, at: seed) else { return nil }
             guard view.isCurrent else { return .wait("has no leader") }
             // The state comes from the leader, as a snapshot would: a follower's may have diverged.
             if let url = view.leaderURL, case .view(let leader) = probe(url), leader.isCurrent,
@@ -117,7 +117,7 @@ struct StartPlanner: Sendable {
     }
 
     /// Whether a view is of this node's cluster, and not of another one that has reused an address.
-    private func belongsHere(_ view: ClusterView, at seed: Seed) -> Bool {
+    private func isSameCluster(_ view: ClusterView, at seed: Seed) -> Bool {
         let hasSameName = view.cluster == listed.cluster || view.clusterName == configuration.clusterName
         switch seed.source {
         case .join: return true
@@ -127,25 +127,25 @@ struct StartPlanner: Sendable {
     }
 
     private func plan(in view: ClusterView, at seed: Seed, _ probe: (String) -> ProbeResult) -> StartPlan? {
-        let isFounder = isCofounder && view.cluster == listed.cluster
+        let isInitialMember = bootstrapsWithPeers && view.cluster == listed.cluster
         guard let member = view.member(named: configuration.name) else {
             // Until the member list is committed, the members are the initial ones.
-            if isFounder, view.members.isEmpty { return .asConfigured }
+            if isInitialMember, view.members.isEmpty { return .asConfigured }
             return admission(through: seed, replacing: configuration.replaces)
         }
-        if isFounder, member.id == listed.own { return .asConfigured }
+        if isInitialMember, member.id == listed.localID { return .asConfigured }
         if seed.source == .join, configuration.replaces == member.name {
             return admission(through: seed, replacing: member.name)
         }
         let rejoin = StartPlan.rejoin(as: member.id, from: seed.url)
-        if member.url == listed.ownMember.url || member.url == configuration.advertise { return rejoin }
+        if member.url == listed.localMember.url || member.url == configuration.advertise { return rejoin }
         let holder = probe(member.url)
         if holder == .ownProcess { return rejoin }
         if case .caller = seed.source { return nil }
         // Two processes must never share an id. If the other one runs, admission fails: the name is taken.
         switch holder {
         case .view(let other) where other.node == member.name: return admission(through: seed, replacing: nil)
-        case .unsupported, .namesake: return admission(through: seed, replacing: nil)
+        case .unsupported, .sameName: return admission(through: seed, replacing: nil)
         default: return admission(through: seed, replacing: member.name)
         }
     }

@@ -9,18 +9,18 @@ import Wire
 /// the peers that call, and holds client requests for the node.
 struct StartupListener {
     /// How long a client request is held. A bootstrap is quicker; a join may take much longer.
-    private static let holdTimeout = Instant.Span.seconds(3)
+    private static let holdTimeout = Instant.TimeAmount.seconds(3)
 
     private let discovery: Discovery
-    private let gate: Gate
-    private let api: NativeAPI
+    private let admission: ConnectionAdmission
+    private let api: HTTPAPI
     private var held: [(connection: ConnectionID, request: Request, deadline: Instant)] = []
     private var inbound: [Inbound] = []
 
-    init(_ configuration: NodeConfiguration, _ discovery: Discovery, _ gate: Gate) {
-        (self.discovery, self.gate) = (discovery, gate)
-        api = NativeAPI(
-            settings: NativeAPI.Settings(
+    init(_ configuration: NodeConfiguration, _ discovery: Discovery, _ admission: ConnectionAdmission) {
+        (self.discovery, self.admission) = (discovery, admission)
+        api = HTTPAPI(
+            settings: HTTPAPI.Settings(
                 nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
                 version: parleyVersion))
     }
@@ -31,8 +31,8 @@ struct StartupListener {
         try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
         defer { poller.remove(signals.descriptor) }
         let done = try Mailbox<Result<Void, any Error>>(capacity: 1)
-        try poller.add(done.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
-        defer { poller.remove(done.bell.descriptor) }
+        try poller.add(done.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+        defer { poller.remove(done.wakeup.descriptor) }
         _ = try startThread(named: "discovery", owning: discovery) { discovery in
             _ = done.post(Result(catching: discovery.prepareDirectory))
         }
@@ -55,7 +55,7 @@ struct StartupListener {
             if server.deadline <= now { server.expire(at: now, on: poller, into: &inbound) }
             handleInbound(&server, at: now)
             server.flush(at: now, on: poller, into: &inbound)
-            _ = gate.takeRefusals()
+            _ = admission.takeRejections()
         }
         try results[0].get()
         return held.map { .request($0.connection, $0.request) } + inbound
@@ -67,7 +67,7 @@ struct StartupListener {
         for event in events {
             switch event {
             case .request(let connection, let request):
-                guard let response = response(to: request, from: server.visitor(of: connection)) else {
+                guard let response = response(to: request, from: server.connectionInfo(of: connection)) else {
                     held.append((connection, request, now + Self.holdTimeout))
                     continue
                 }
@@ -84,8 +84,8 @@ struct StartupListener {
     }
 
     /// Returns nil for a request that should wait for the node.
-    private func response(to request: Request, from visitor: Visitor) -> Response? {
-        if let refusal = gate.refusal(of: request, from: visitor) { return refusal }
+    private func response(to request: Request, from connectionInfo: ConnectionInfo) -> Response? {
+        if let rejection = admission.rejection(of: request, from: connectionInfo) { return rejection }
         if request.path.elementsEqual("/livez".utf8) {
             return Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
         }
@@ -93,9 +93,11 @@ struct StartupListener {
             return unavailable
         }
         guard request.path.starts(with: "/peer/".utf8) else { return nil }
-        if request.path.elementsEqual(PeerKeyring.path.utf8) { return gate.keyring.respond(to: request) }
-        if gate.isProvenPeer(request, from: visitor), let envelope = try? Envelope(decoding: request.body) {
-            discovery.noteCaller(at: request.fieldText("parley-peer-url"), of: envelope.cluster)
+        if request.path.elementsEqual(PeerKeyring.path.utf8) { return admission.keyring.respond(to: request) }
+        if admission.isProvenPeer(request, from: connectionInfo),
+            let envelope = try? Envelope(decoding: request.body)
+        {
+            discovery.recordCaller(at: request.fieldText("parley-peer-url"), of: envelope.cluster)
         }
         var response = unavailable
         response.setField(PeerProbe.processHeader, discovery.process)
@@ -106,6 +108,6 @@ struct StartupListener {
         api.problem(
             .noLeader,
             detail: "this node is starting: its data directory is empty, and it is looking for its cluster",
-            context: AnswerContext(revision: .zero))
+            context: ResponseContext(revision: .zero))
     }
 }

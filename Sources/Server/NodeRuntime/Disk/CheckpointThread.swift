@@ -7,17 +7,17 @@ import WAL
 
 /// The checkpoint thread and its state.
 struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
-    private var keeper: CheckpointKeeper<D>
+    private var manager: CheckpointManager<D>
     private let inbox: Mailbox<CheckpointCommand>
     private let reports: Mailbox<NodeInput>
     private var batch: [CheckpointCommand] = []
-    private var news: [CheckpointReport] = []
+    private var pendingReports: [CheckpointReport] = []
 
     init(
         store: CheckpointStore<D>, cluster: ClusterID, inbox: Mailbox<CheckpointCommand>,
         reports: Mailbox<NodeInput>, memory: MemoryBudget = MemoryBudget(limit: .max)
     ) {
-        keeper = CheckpointKeeper(store: store, cluster: cluster) { Memory.used() < memory.full }
+        manager = CheckpointManager(store: store, cluster: cluster) { Memory.used() < memory.full }
         self.inbox = inbox
         self.reports = reports
     }
@@ -28,14 +28,14 @@ struct CheckpointLoop<D: Disk & Sendable>: ~Copyable {
     }
 
     private mutating func turn() -> Bool {
-        inbox.wait(until: keeper.wake, into: &batch)
-        let goesOn = keeper.take(batch, at: Clock.now(), into: &news)
+        inbox.wait(until: manager.deadline, into: &batch)
+        let shouldContinue = manager.handle(batch, at: Clock.now(), into: &pendingReports)
         let parts = batch.count { if case .receive = $0 { true } else { false } }
         batch.removeAll(keepingCapacity: true)
-        if parts > 0 { reports.deliver(.partsTaken(parts)) }
-        if goesOn { keeper.write(at: Clock.now(), into: &news) }
-        for report in news { reports.deliver(.checkpoint(report)) }
-        news.removeAll(keepingCapacity: true)
-        return goesOn
+        if parts > 0 { reports.deliver(.chunksProcessed(parts)) }
+        if shouldContinue { manager.write(at: Clock.now(), into: &pendingReports) }
+        for report in pendingReports { reports.deliver(.checkpoint(report)) }
+        pendingReports.removeAll(keepingCapacity: true)
+        return shouldContinue
     }
 }

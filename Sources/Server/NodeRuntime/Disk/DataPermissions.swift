@@ -1,7 +1,7 @@
 import Platform
 
 /// The node's entries in a data directory. An earlier release or a copy may have left them world-readable.
-private let ownNames: Set = [
+private let nodeFileNames: Set = [
     "identity", "identity.new", "identity.tmp", "standing", "lock", "reserve", "joining", "joining.parley",
     "joining.parley.part", "recovery-token", "backup-id", "peer-secret", "log", "checkpoints",
 ]
@@ -11,21 +11,24 @@ private let ownNames: Set = [
 ///
 /// Files that do not belong to the node keep their permissions, and so does a directory that shares such
 /// files with other users: the data directory may be a home directory or the root of a shared volume.
-public func closeDataDirectory(_ directory: String) -> String? {
+public func restrictDataDirectory(_ directory: String) -> String? {
     let names = (try? Files.list(directory)) ?? []
-    let own = names.contains("identity") ? names.filter(ownNames.contains) : []
-    var open: [String] = []
-    for name in own {
+    let nodeFiles = names.contains("identity") ? names.filter(nodeFileNames.contains) : []
+    var readable: [String] = []
+    for name in nodeFiles {
         let path = "\(directory)/\(name)"
         let children = ((try? Files.list(path)) ?? []).map { "\(path)/\($0)" }
         for path in [path] + children { FilePermissions.closeToOthers(path) }
-        if FilePermissions.isOpenToOthers(path) { open += children.filter(FilePermissions.isOpenToOthers) }
+        if FilePermissions.isOpenToOthers(path) {
+            readable += children.filter(FilePermissions.isOpenToOthers)
+        }
     }
     let isShared = names.contains { name in
-        !own.contains(name) && name != "lost+found" && FilePermissions.isOpenToOthers("\(directory)/\(name)")
+        !nodeFiles.contains(name) && name != "lost+found"
+            && FilePermissions.isOpenToOthers("\(directory)/\(name)")
     }
     if !isShared { FilePermissions.closeToOthers(directory) }
-    guard let example = open.first, FilePermissions.isOpenToOthers(directory) else { return nil }
+    guard let example = readable.first, FilePermissions.isOpenToOthers(directory) else { return nil }
     return "other users can read \(example), and this node cannot change that: as its owner, run "
         + "chmod -R o-rwx \(directory)"
 }

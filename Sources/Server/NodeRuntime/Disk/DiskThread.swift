@@ -7,21 +7,21 @@ import WAL
 
 /// The disk thread and its state.
 struct DiskLoop<D: Disk & Sendable>: ~Copyable {
-    private var keeper: LogKeeper<D>
+    private var manager: LogManager<D>
     private let inbox: Mailbox<LogCommand>
     private let reports: Mailbox<NodeInput>
-    private let slowness: DiskSlowness?
+    private let injectedDelay: InjectedDiskDelay?
     private var batch: [LogCommand] = []
-    private var news: [LogReport] = []
+    private var pendingReports: [LogReport] = []
 
     init(
         log: consuming WriteAheadLog<D>, inbox: Mailbox<LogCommand>, reports: Mailbox<NodeInput>,
-        slowness: DiskSlowness? = nil
+        injectedDelay: InjectedDiskDelay? = nil
     ) {
-        keeper = LogKeeper(log: log)
+        manager = LogManager(log: log)
         self.inbox = inbox
         self.reports = reports
-        self.slowness = slowness
+        self.injectedDelay = injectedDelay
     }
 
     /// Runs until it is stopped or the disk fails, which is fatal for the node.
@@ -35,20 +35,20 @@ struct DiskLoop<D: Disk & Sendable>: ~Copyable {
 
     private mutating func turn() throws(WALError) -> Bool {
         batch.removeAll(keepingCapacity: true)
-        inbox.wait(until: keeper.wake, into: &batch)
+        inbox.wait(until: manager.deadline, into: &batch)
         let start = Clock.now()
-        guard try keeper.write(batch, at: start, into: &news) else { return false }
-        if !batch.isEmpty { slowness?.wait() }
+        guard try manager.write(batch, at: start, into: &pendingReports) else { return false }
+        if !batch.isEmpty { injectedDelay?.wait() }
         let written = Clock.now()
-        report(took: written - start)
-        let goesOn = try keeper.finish(at: written, into: &news)
-        report(took: .zero)
-        return goesOn
+        report(duration: written - start)
+        let shouldContinue = try manager.finish(at: written, into: &pendingReports)
+        report(duration: .zero)
+        return shouldContinue
     }
 
-    private mutating func report(took: Instant.Span) {
-        for report in news { reports.deliver(.log(report, took: took)) }
-        news.removeAll(keepingCapacity: true)
+    private mutating func report(duration: Instant.TimeAmount) {
+        for report in pendingReports { reports.deliver(.log(report, duration: duration)) }
+        pendingReports.removeAll(keepingCapacity: true)
     }
 }
 

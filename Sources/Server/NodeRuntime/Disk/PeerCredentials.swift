@@ -22,7 +22,7 @@ extension TLSFiles {
     }
 
     /// For a running node, which uses only files that a reload has validated.
-    func clientFiles(_ secrets: ServerSecrets) -> ClientFiles { clientFiles(OutboundTLS(secrets)) }
+    func clientFiles(_ secrets: TLSCredentials) -> ClientFiles { clientFiles(OutboundTLS(secrets)) }
 
     private func clientFiles(_ outbound: OutboundTLS) -> ClientFiles {
         var files = ClientFiles()
@@ -32,10 +32,12 @@ extension TLSFiles {
     }
 }
 
-extension ServerSecrets {
+extension TLSCredentials {
     /// Makes reloads validate against the current members.
-    func follow(_ roster: Roster) {
-        setMembership(url: roster.ownMember.agreed ?? roster.ownMember.url, hasPeers: !roster.peers.isEmpty)
+    func updateMembers(_ memberList: MemberList) {
+        setMembership(
+            url: memberList.localMember.committedURL ?? memberList.localMember.url,
+            hasPeers: !memberList.peers.isEmpty)
     }
 }
 

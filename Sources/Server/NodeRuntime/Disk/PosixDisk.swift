@@ -76,23 +76,23 @@ public struct PosixDisk: Disk, Sendable {
     }
 
     /// Writes back dirty pages (`sync_file_range`). Unlike a sync, it does not persist the file's length.
-    public func push(_ file: DiskFile) throws(DiskError) {
+    public func startWriteback(_ file: DiskFile) throws(DiskError) {
         do throws(SystemError) {
-            try Files.push(file.number)
+            try Files.startWriteback(file.number)
         } catch { throw DiskError(.sync, file.path, code: error.code) }
     }
 
     /// Syncs, and drops the clean pages (`posix_fadvise`), so that reads come from the device.
-    public func settle(_ file: DiskFile) throws(DiskError) {
+    public func syncAndDropCache(_ file: DiskFile) throws(DiskError) {
         try sync(file)
         _ = posix_fadvise(file.number, 0, 0, POSIX_FADV_DONTNEED)
     }
 
     /// Makes a directory's entries durable (`fsync`).
     public func syncDirectory(_ path: String) throws(DiskError) {
-        let folder = try opened(.sync, path, O_RDONLY | O_DIRECTORY)
-        defer { close(folder) }
-        guard fsync(folder.number) == 0 else { throw DiskError(.sync, path, code: errno) }
+        let directory = try opened(.sync, path, O_RDONLY | O_DIRECTORY)
+        defer { close(directory) }
+        guard fsync(directory.number) == 0 else { throw DiskError(.sync, path, code: errno) }
     }
 
     /// Renames a file (`rename`).

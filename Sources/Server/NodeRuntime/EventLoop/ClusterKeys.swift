@@ -4,7 +4,7 @@ import Platform
 import Primitives
 
 /// One key is in use; the others are accepted during a rotation.
-private let mostKeys = 8
+private let maxKeys = 8
 
 /// Reads the cluster keys from a file: 32 hexadecimal digits each, separated by whitespace.
 public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
@@ -14,7 +14,7 @@ public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
         let file = try Files.open(path, .read)
         let number = file.number
         while length < text.count {
-            let count = try attempt("read") { [length] in
+            let count = try systemCall("read") { [length] in
                 text.withUnsafeMutableBytes {
                     read(number, $0.baseAddress.map { $0 + length }, $0.count - length)
                 }
@@ -27,10 +27,10 @@ public func readClusterKeys(_ path: String) throws(StartError) -> [SharedKey] {
     }
     let parts = secretText(Array(text[..<length])).split(whereSeparator: \.isWhitespace)
     let keys = parts.compactMap { SharedKey(hexadecimal: $0) }
-    guard keys.count == parts.count, (1...mostKeys).contains(keys.count) else {
+    guard keys.count == parts.count, (1...maxKeys).contains(keys.count) else {
         throw .usage(
             "--cluster-key-file \(path): a key is 32 hexadecimal digits (openssl rand -hex 16), and "
-                + "the file must have 1 to \(mostKeys) keys")
+                + "the file must have 1 to \(maxKeys) keys")
     }
     return keys
 }

@@ -64,7 +64,7 @@ final class EffectRouter: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.effects) { [self] in
             hostedReplica.performEffects(delegate: self)
-            if metrics.isTimingCommit { metrics.committed(core.node.replica.raft.commit, at: now) }
+            if metrics.isTimingCommit { metrics.recordCommit(core.node.replica.raft.commit, at: now) }
         }
     }
 
@@ -73,7 +73,7 @@ final class EffectRouter: LoopComponent {
         case .log(let command):
             if case .persist(let persist) = command {
                 let isLeader = core.node.replica.raft.role == .leader
-                metrics.persisting(persist, leads: isLeader, at: now)
+                metrics.recordPersist(persist, isLeader: isLeader, at: now)
                 explainer.recordPersist(persist, isLeader: isLeader)
             }
             diskQueue.deliver(command)
@@ -82,7 +82,7 @@ final class EffectRouter: LoopComponent {
             if case .receive = command { snapshots.adjustQueuedParts(1) }
             checkpointQueue.deliver(command)
         case .post(let envelope): peerSender.post(envelope)
-        case .answer(let request, let envelope, let wantsJSON):
+        case .respond(let request, let envelope, let wantsJSON):
             peerSender.respond(request, envelope, wantsJSON: wantsJSON)
         case .fetch(let id, let reference, let source): snapshots.fetch(id, reference, from: source)
         case .cancelFetch(let id): _ = peerChannel.post(.cancelFetch(id: id))
@@ -92,7 +92,7 @@ final class EffectRouter: LoopComponent {
             outbox.end(logged: number, wasTaken: wasTaken, at: wall)
         case .client(.announced(let id, let message)):
             receiver.deliver(
-                Note(
+                InboxMessage(
                     sender: message.sender, recipient: "", channel: message.channel, id: id,
                     body: message.body))
         case .client(.traced(let id, let trace, let peer, let reason)):
@@ -105,8 +105,8 @@ final class EffectRouter: LoopComponent {
 
     func rowChanged(_ row: RowKey) {
         if let name = row.participant { receiver.participantChanged(name) }
-        if let name = row.loggedInbox, directory.home(of: name) == roster.own {
-            inboxes.stir(name)
+        if let name = row.loggedInbox, directory.home(of: name) == memberList.localID {
+            inboxes.markChanged(name)
             snapshotRecorder.recordLogged(in: name)
         }
     }
@@ -116,7 +116,7 @@ final class EffectRouter: LoopComponent {
         receiver.stateReplaced()
     }
 
-    func finishRemoval(_ removal: PendingRequest.Taking, count: Int, failure: ProblemCode?) {
+    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?) {
         participants.finishRemoval(removal, count: count, failure)
     }
 

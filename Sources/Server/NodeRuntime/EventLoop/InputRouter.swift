@@ -13,9 +13,9 @@ final class InputRouter: EnvironmentAccess {
     private let metrics: NodeMetrics
     private let doctor: Doctor
     private let waiters: Waiters
-    private let gate: Gate
-    private let datagrams: Datagrams
-    private let serverSecrets: ServerSecrets?
+    private let gate: ConnectionAdmission
+    private let datagrams: DatagramTransport
+    private let serverSecrets: TLSCredentials?
     private let explainer: WriteExplainer
     private let reads: ReadHandler
     private let authenticator: Authenticator
@@ -30,7 +30,8 @@ final class InputRouter: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
-        waiters: Waiters, gate: Gate, datagrams: Datagrams, serverSecrets: ServerSecrets?,
+        waiters: Waiters, gate: ConnectionAdmission, datagrams: DatagramTransport,
+        serverSecrets: TLSCredentials?,
         explainer: WriteExplainer, reads: ReadHandler, authenticator: Authenticator, issuer: CredentialIssuer,
         resources: ResourceLimitEnforcer, backups: BackupCoordinator, downloads: BackupDownloads,
         snapshots: SnapshotTransfer, discovery: DiscoveryHandler, peerRouter: PeerRouter,
@@ -61,54 +62,54 @@ final class InputRouter: EnvironmentAccess {
         switch input {
         case .log(let report, let took): handleLog(report, took)
         case .checkpoint(let report): handleCheckpoint(report)
-        case .partsTaken(let count): snapshots.adjustQueuedParts(-count)
+        case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
         case .clusterFound: discovery.recordClusterFound()
         case .peer(let report): peerRouter.route(report)
-        case .address(let peer, let address): datagrams.note(address, of: peer)
-        case .name(let peer, let host, let took, let isFound):
-            let name = NameFigures(of: name(of: peer), place: host, took: took, isFound: isFound)
-            doctor.note(name, of: peer)
+        case .address(let peer, let address): datagrams.setAddress(address, of: peer)
+        case .lookup(let peer, let host, let took, let isFound):
+            let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
+            doctor.record(name, of: peer)
         case .password(let result): authenticator.finishHashing(result) { issuer.commit($0, $1, on: $2) }
         case .read(let result): reads.finishBackgroundRead(result)
         case .backup(let report): downloads.handleReport(report, onDamage: handleCheckpoint)
-        case .keptBackup(let position, let failure): backups.recordFullBackup(position, failure)
+        case .scheduledBackup(let position, let failure): backups.recordFullBackup(position, failure)
         case .secrets(let event): handleSecrets(event)
-        case .keptChanges(let last, let failure): backups.recordIncremental(upTo: last, failure)
+        case .incrementalBackup(let last, let failure): backups.recordIncremental(upTo: last, failure)
         case .audit(let event): report(event)
         case .hashed(let round, let digest): core.step(.hashed(round, digest))
         }
     }
 
-    private func handleSecrets(_ event: SecretFiles.News) {
+    private func handleSecrets(_ event: SecretReloader.Event) {
         switch event {
         case .certificates:
             report(.notice("the TLS files have changed: new connections use them"))
-            for warning in serverSecrets?.warnings(hasPeers: !roster.peers.isEmpty) ?? [] {
+            for warning in serverSecrets?.warnings(hasPeers: !memberList.peers.isEmpty) ?? [] {
                 report(.warning(warning))
             }
         case .failure(let reason): report(.warning("keys and certificates stay as they were: \(reason)"))
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):
-            gate.keyring.use(keys)
+            gate.keyring.update(keys)
             report(.notice("the cluster keys have changed: \(keys.count) are accepted"))
         }
     }
 
-    private func handleLog(_ event: LogReport, _ took: Instant.Span) {
+    private func handleLog(_ event: LogReport, _ took: Instant.TimeAmount) {
         switch event {
         case .persisted(let sequence, _):
-            metrics.synced(took)
-            doctor.synced(took, at: now)
+            metrics.recordSync(took)
+            doctor.recordSync(took, at: now)
             explainer.recordDurable(sequence)
-        case .shown(ChangesClock.token, let entries): backups.appendEntries(entries)
-        case .shown(let token, let entries): queries.respondWithLog(token, entries)
+        case .inspected(IncrementalScheduler.token, let entries): backups.appendEntries(entries)
+        case .inspected(let token, let entries): queries.respondWithLog(token, entries)
         case .size(let bytes): metrics.logBytes = bytes
         case .storage(let isShort):
             resources.recordLogSpace(isShort: isShort)
             return
-        case .cut:
-            waiters.isStirred = true  // The newest checkpoint is now in effect.
+        case .compact:
+            waiters.needsRecheck = true  // The newest checkpoint is now in effect.
             backups.logWasTruncated()
         case .read: break
         }
@@ -117,10 +118,10 @@ final class InputRouter: EnvironmentAccess {
 
     private func handleCheckpoint(_ event: CheckpointReport) {
         switch event {
-        case .written(_, _, let bytes, let took): metrics.checkpointed(bytes: bytes, took: took)
+        case .written(_, _, let bytes, let took): metrics.recordCheckpoint(bytes: bytes, duration: took)
         case .failed(let reason): report(.warning("cannot write a checkpoint: \(reason)"))
         case .damaged(let position, let reason):
-            metrics.foundDamagedCheckpoint()
+            metrics.recordDamagedCheckpoint()
             report(.warning("checkpoint \(position) is damaged, writing a new one: \(reason)"))
         case .part(let request, let offset, let bytes, let total):
             snapshots.respondWithPart(request, offset, bytes, total)

@@ -26,7 +26,7 @@ struct MembershipProgress {
         guard list.version >= version else {
             return .pending(waitingFor: [], reason: "this node has not applied the change yet")
         }
-        if let changed = targets.first(where: { wantedRole(of: $0.id) != $0.part }) {
+        if let changed = targets.first(where: { wantedRole(of: $0.id) != $0.role }) {
             return .superseded(member: changed.name)
         }
         if targets.isEmpty || Self.satisfies(committed, targets) && Self.satisfies(latest, targets) {
@@ -38,16 +38,16 @@ struct MembershipProgress {
     /// Whether the change cannot advance until a new voter starts.
     var awaitsAbsentVoter: Bool { incomingVoters.contains { unreachable.contains($0.id) } }
 
-    private func wantedRole(of id: NodeID) -> MemberPart { list.all.first { $0.id == id }?.part ?? .leaver }
+    private func wantedRole(of id: NodeID) -> DesiredRole { list.all.first { $0.id == id }?.role ?? .leaver }
 
     private var incomingVoters: [ClusterMember] {
-        list.all.filter { $0.part == .voter && !latest.isVoter($0.id) }
+        list.all.filter { $0.role == .voter && !latest.isVoter($0.id) }
     }
 
     private static func satisfies(_ configuration: Configuration, _ targets: [ClusterMember]) -> Bool {
         !configuration.isJoint
             && targets.allSatisfy { member in
-                switch member.part {
+                switch member.role {
                 case .voter: configuration.voters.contains(member.id)
                 case .learner: configuration.learners.contains(member.id)
                 case .leaver: !configuration.contains(member.id)
@@ -61,7 +61,7 @@ struct MembershipProgress {
         let known = Configuration(
             voters: latest.voters.filter { $0 != own }, outgoing: wasLeaving ? [] : latest.outgoing,
             learners: latest.learners.filter { $0 != own })
-        let stays = targets.contains { $0.id == own && $0.part != .leaver }
+        let stays = targets.contains { $0.id == own && $0.role != .leaver }
         let onlySelf = targets.allSatisfy { $0.id == own }
         if !stays, onlySelf || Self.satisfies(known, targets) { return .committed }
         return .pending(
@@ -79,7 +79,7 @@ struct MembershipProgress {
         if !behind.isEmpty {
             return .pending(waitingFor: behind, reason: "waiting for \(nameList(behind)) to catch up")
         }
-        let silent = list.all.filter { $0.part == .voter && unreachable.contains($0.id) }.map(\.name)
+        let silent = list.all.filter { $0.role == .voter && unreachable.contains($0.id) }.map(\.name)
         let reason = "waiting for the leader to commit the new configuration"
         return .pending(
             waitingFor: silent,

@@ -35,9 +35,9 @@ public struct NodeConfiguration: Sendable {
     /// migrates to TLS or keys.
     public var allowsInsecure = false
     /// The interval between a leader's heartbeats.
-    public var heartbeat = Instant.Span.milliseconds(100)
+    public var heartbeat = Instant.TimeAmount.milliseconds(100)
     /// The minimum time without a leader before a follower campaigns. The maximum is twice that.
-    public var electionTimeout = Instant.Span.milliseconds(500)
+    public var electionTimeout = Instant.TimeAmount.milliseconds(500)
     /// The log size in bytes at which a checkpoint is due, unless the data is larger.
     public var checkpointLogBytes = 64 << 20
     /// The memory limit in bytes; nil to use that of the container or machine.
@@ -51,9 +51,9 @@ public struct NodeConfiguration: Sendable {
     /// Whether fault injection is enabled.
     public var enablesFaults = false
     /// The highest format level that this node lets the cluster adopt.
-    public var highestLevel = FormatLevel.newest
+    public var maxFormatLevel = FormatLevel.newest
     /// The settings for scheduled backups; nil to disable them.
-    public var keptBackups: KeptBackups?
+    public var scheduledBackups: ScheduledBackups?
     /// The audit log file, which records changes and rejections; nil to write none.
     public var auditLog: AuditLog?
     /// The minimum severity of logged messages.
@@ -76,15 +76,15 @@ public enum StartError: Error, Sendable, Equatable {
     case failure(String)
 
     /// The error message.
-    public var line: String {
+    public var message: String {
         switch self {
-        case .usage(let line), .failure(let line): line
+        case .usage(let message), .failure(let message): message
         }
     }
 }
 
 /// An event that a running node reports to the program that hosts it.
-public enum NodeNews: Sendable {
+public enum NodeLogEvent: Sendable {
     /// The node accepts connections at this URL.
     case listening(url: String)
     /// A description of a change of the node's Raft role.
@@ -100,7 +100,7 @@ public enum NodeNews: Sendable {
     /// An informational message, such as the result of an operator's action.
     case notice(String)
     /// A step in handling a traced request.
-    case request(RequestNews)
+    case request(TraceEvent)
     /// The node was asked to stop and is shutting down.
     case stopping
 }

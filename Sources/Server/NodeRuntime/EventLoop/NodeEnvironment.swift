@@ -12,7 +12,7 @@ final class NodeEnvironment {
     }
 
     let configuration: NodeConfiguration
-    let report: @Sendable (NodeNews) -> Void
+    let report: @Sendable (NodeLogEvent) -> Void
     /// Determined once: `configuration.memory` reads the limits of the container each time.
     let memoryBudget: MemoryBudget
     let startedAt: Instant
@@ -22,15 +22,18 @@ final class NodeEnvironment {
     var wall: WallTime
     /// The wall-clock time to use for log entries.
     var logTime: WallTime
-    var roster: Roster
+    var memberList: MemberList
     var runState = RunState.running
     /// Setting this ends the loop after the current turn.
     var failure: String?
 
-    init(configuration: NodeConfiguration, roster: Roster, report: @escaping @Sendable (NodeNews) -> Void) {
+    init(
+        configuration: NodeConfiguration, memberList: MemberList,
+        report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) {
         self.configuration = configuration
         memoryBudget = configuration.memory
-        self.roster = roster
+        self.memberList = memberList
         self.report = report
         startedAt = Clock.now()
         now = startedAt
@@ -52,8 +55,8 @@ extension EnvironmentAccess {
     var wall: WallTime { environment.wall }
     var logTime: WallTime { environment.logTime }
     var configuration: NodeConfiguration { environment.configuration }
-    var roster: Roster { environment.roster }
+    var memberList: MemberList { environment.memberList }
 
-    func report(_ event: NodeNews) { environment.report(event) }
-    func name(of node: NodeID) -> String { environment.roster.name(of: node) }
+    func report(_ event: NodeLogEvent) { environment.report(event) }
+    func name(of node: NodeID) -> String { environment.memberList.name(of: node) }
 }

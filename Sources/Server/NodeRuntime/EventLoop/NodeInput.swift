@@ -11,11 +11,11 @@ enum NodeInput: Sendable {
     /// Discovery has found a running cluster in which this empty node needs another identity.
     case clusterFound
     /// A report from the disk thread, with the time spent writing and syncing.
-    case log(LogReport, took: Instant.Span)
+    case log(LogReport, duration: Instant.TimeAmount)
     /// A report from the checkpoint thread.
     case checkpoint(CheckpointReport)
     /// The checkpoint thread has processed this many snapshot chunks.
-    case partsTaken(Int)
+    case chunksProcessed(Int)
     /// A fatal error.
     case fatal(String)
     /// A report from the peer transport.
@@ -23,7 +23,7 @@ enum NodeInput: Sendable {
     /// A peer receives datagrams at this address.
     case address(NodeID, SocketAddress)
     /// The host name in a peer's URL was looked up.
-    case name(NodeID, place: String, took: Instant.Span, isFound: Bool)
+    case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
     /// A password was hashed.
     case password(PasswordResult)
     /// A large response has been rendered.
@@ -31,13 +31,13 @@ enum NodeInput: Sendable {
     /// A backup was read for a client.
     case backup(BackupReport)
     /// A scheduled backup has started, finished or failed.
-    case keptBackup(KeptBackup?, failure: String?)
+    case scheduledBackup(BackupProgress?, failure: String?)
     /// Files with certificates or keys have changed.
-    case secrets(SecretFiles.News)
+    case secrets(SecretReloader.Event)
     /// An incremental backup file was written, or failed.
-    case keptChanges(upTo: LogIndex?, failure: String?)
+    case incrementalBackup(upTo: LogIndex?, failure: String?)
     /// The audit log has failed, recovered or been reopened.
-    case audit(NodeNews)
+    case audit(NodeLogEvent)
     /// A frozen state was hashed; nil if that was aborted.
     case hashed(DigestRound, UInt64?)
 }
@@ -46,10 +46,10 @@ extension Mailbox {
     /// Posts an element, blocking while the mailbox is full. Use it for reports that must not be lost, and
     /// only if the receiver always drains its mailbox.
     func deliver(_ element: Element) {
-        var pause = Instant.Span.microseconds(50)
+        var backoff = Instant.TimeAmount.microseconds(50)
         while !post(element) {
-            CurrentThread.sleep(for: pause)
-            pause = min(pause * 2, .milliseconds(10))
+            CurrentThread.sleep(for: backoff)
+            backoff = min(backoff * 2, .milliseconds(10))
         }
     }
 }

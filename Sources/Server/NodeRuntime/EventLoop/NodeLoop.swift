@@ -35,7 +35,7 @@ final class NodeLoop: EnvironmentAccess {
         self.poller = poller
         self.signals = signals
         components = NodeComponents(core: core, process: process, scheduler: scheduler)
-        process.gate.ask(forUsers: core.node.replica.keyspace.access.isEnabled)
+        process.gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
     }
 
     /// Runs until the node has stopped, or failed.
@@ -85,9 +85,9 @@ final class NodeLoop: EnvironmentAccess {
         let since = max(due, runsSince, now)
         environment.now = Clock.now()
         let delay = now - since
-        if due > .zero, delay > NodeMetrics.patience {
-            components.services.metrics.wasLate(by: delay)
-            components.services.doctor.wasLate(by: delay, at: now)
+        if due > .zero, delay > NodeMetrics.delayThreshold {
+            components.services.metrics.recordDelay(by: delay)
+            components.services.doctor.recordDelay(by: delay, at: now)
         }
         components.services.clocks.updateWallTime()
     }

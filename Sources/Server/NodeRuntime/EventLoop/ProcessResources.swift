@@ -11,11 +11,11 @@ import TLS
 
 /// The sockets, files and thread queues that `runNode` opens for the event loop.
 struct ProcessResources {
-    let gate: Gate
+    let gate: ConnectionAdmission
     let http: HTTPTransport
-    let datagrams: Datagrams
+    let datagrams: DatagramTransport
     let peerChannel: any PeerChannel
-    let resolver: AddressFinder
+    let resolver: DNSResolver
     /// The injected faults; nil unless fault injection is enabled.
     let faultControl: FaultControl?
 
@@ -28,10 +28,10 @@ struct ProcessResources {
 
     let auditFile: AuditFile?
     /// The server's TLS certificates; nil without TLS.
-    let serverSecrets: ServerSecrets?
-    let secretFiles: SecretFiles?
+    let serverSecrets: TLSCredentials?
+    let secretFiles: SecretReloader?
     /// The token with which a locked-out administrator regains access from this machine.
-    let machineToken: MachineToken?
+    let machineToken: RecoveryToken?
     /// The format level that the data directory records.
     let persistedLevel: FormatLevel
     /// Identifies this data directory in the names of its backups.
@@ -40,29 +40,30 @@ struct ProcessResources {
     let processID: UInt64
 }
 
-extension Datagrams {
+extension DatagramTransport {
     convenience init(socket: consuming UDPSocket, environment: NodeEnvironment, processID: UInt64) {
-        let roster = environment.roster
-        let seal = DatagramSeal(
-            cluster: roster.cluster.rawValue, own: roster.own, peers: roster.peers.map(\.id),
+        let memberList = environment.memberList
+        let seal = DatagramCodec(
+            cluster: memberList.cluster.rawValue, localID: memberList.localID,
+            peers: memberList.peers.map(\.id),
             keys: environment.configuration.clusterKeys)
-        self.init(socket: socket, seal: seal, roster: roster, process: processID, at: environment.now)
+        self.init(socket: socket, seal: seal, memberList: memberList, process: processID, at: environment.now)
     }
 }
 
-extension NativeAPI {
-    init(_ configuration: NodeConfiguration, _ roster: Roster) {
-        var settings = NativeAPI.Settings(
-            nodeName: configuration.name, advertisedURL: roster.ownMember.clientURL,
+extension HTTPAPI {
+    init(_ configuration: NodeConfiguration, _ memberList: MemberList) {
+        var settings = HTTPAPI.Settings(
+            nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
             clusterName: configuration.clusterName, version: parleyVersion)
         settings.corsOrigins = configuration.corsOrigins
         settings.allowedHosts = configuration.allowHosts
         settings.limits.pageBytes = configuration.memory.share(of: .max)
-        settings.limits.passwordHashBytes = PasswordForm.maxMemory(within: configuration.memory.limit)
-        settings.memberNames = roster.members.map(\.name)
+        settings.limits.passwordHashBytes = PasswordHash.maxMemory(within: configuration.memory.limit)
+        settings.memberNames = memberList.members.map(\.name)
         settings.algorithms =
             [.raft, .membership, .link, .clock, .event, .broadcast, .snapshot, .lease]
-            + SeatKind.allCases.map { .seat($0) } + [.task, .job, .group]
+            + LockKind.allCases.map { .lock($0) } + [.task, .job, .group]
         self.init(settings: settings)
     }
 }

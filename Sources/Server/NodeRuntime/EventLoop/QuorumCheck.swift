@@ -4,7 +4,7 @@ import Primitives
 /// Decides whether the voters that a node can reach form a quorum, and names those that are missing.
 struct QuorumCheck {
     var configuration: Configuration
-    var own: NodeID
+    var localID: NodeID
     /// The members that do not respond to this node.
     var unreachable: Set<NodeID> = []
     /// The voters that abstain, because they are new or are rejoining after a lost disk.
@@ -22,7 +22,8 @@ struct QuorumCheck {
         let waiting = voters.filter { abstaining.contains($0) && !unreachable.contains($0) }.map(name)
         var causes: [String] = []
         if !silent.isEmpty {
-            causes.append("\(nameList(silent)) \(silent.count == 1 ? "does" : "do") not answer \(name(own))")
+            causes.append(
+                "\(nameList(silent)) \(silent.count == 1 ? "does" : "do") not answer \(name(localID))")
         }
         if !waiting.isEmpty {
             causes.append("\(nameList(waiting)) \(waiting.count == 1 ? "has" : "have") no vote yet")

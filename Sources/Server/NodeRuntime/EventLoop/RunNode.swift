@@ -31,19 +31,21 @@ public enum NodeExit: Sendable {
 /// `report` is called on the node's own thread and must not block. Throws a ``StartError``,
 /// ``ClusterUnavailable``, or any error from `admit`.
 public func runNode(
-    _ configuration: NodeConfiguration, admit: @escaping Admission,
-    onEvent report: @escaping @Sendable (NodeNews) -> Void
+    _ configuration: NodeConfiguration, admit: @escaping JoinHandler,
+    onEvent report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit {
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
-    let keyring = try starting { try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys) }
+    let keyring = try withStartError {
+        try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
+    }
     let discovery = try Discovery(configuration, keyring, admit: admit, report: report)
     var isRestart = false
     while true {
         if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
         report(
             .notice("a cluster is running already, and this node has no data: restarting as a member of it"))
-        try starting { try DataFolder.disown(configuration.dataDirectory, on: PosixDisk()) }
+        try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
         isRestart = true
     }
 }
@@ -51,54 +53,56 @@ public func runNode(
 /// Returns nil if the node has no data and must restart.
 private func start(
     _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
-    _ report: @escaping @Sendable (NodeNews) -> Void
+    _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
-    let signals = try starting { try SignalSource([.terminate, .interrupt, .hangUp]) }
-    let gate = Gate(configuration, discovery.keyring)
+    let signals = try withStartError { try SignalSource([.terminate, .interrupt, .hangUp]) }
+    let admission = ConnectionAdmission(configuration, discovery.keyring)
     let secrets = try configuration.tls.map(readSecrets)
-    let handshakes = try starting { try secrets.map { try Handshakes($0) { report(.warning($0)) } } }
+    let handshakes = try withStartError {
+        try secrets.map { try HandshakeWorker($0) { report(.warning($0)) } }
+    }
     let hasPeers = configuration.members.count > 1 || !configuration.joinURLs.isEmpty
     for warning in secrets?.warnings(hasPeers: hasPeers) ?? [] { report(.warning(warning)) }
     defer { handshakes?.stop() }
-    var server = try starting {
-        try makeServer(configuration, httpLimits(configuration.memory), gate, handshakes, report)
+    var server = try withStartError {
+        try makeServer(configuration, httpLimits(configuration.memory), admission, handshakes, report)
     }
-    let socket = try starting { try UDPSocket(on: configuration.listen) }
-    var poller = try starting { try Poller() }
-    try starting { try server.register(with: poller) }
+    let socket = try withStartError { try UDPSocket(on: configuration.listen) }
+    var poller = try withStartError { try Poller() }
+    try withStartError { try server.register(with: poller) }
     var inbound: [Inbound] = []
     if try owner(of: configuration, on: PosixDisk()) != nil {
         if !configuration.joinURLs.isEmpty {
             report(.notice("the data directory belongs to a member already: --join is ignored"))
         }
-    } else if isRestart || !discovery.planner.isCofounder {
-        var listener = StartupListener(configuration, discovery, gate)
+    } else if isRestart || !discovery.planner.bootstrapsWithPeers {
+        var listener = StartupListener(configuration, discovery, admission)
         guard let held = try listener.run(&server, &poller) else { return .interrupted }
         inbound = held
     }
-    try starting {
+    try withStartError {
         try poller.add(signals.descriptor, token: NodeLoop.Token.signals, for: .read)
         try poller.add(socket.descriptor, token: NodeLoop.Token.datagrams, for: .read)
     }
     let seed = Entropy.seed()
-    let opened = try open(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
-    let roster = opened.roster
+    let opened = try openDataDirectory(configuration, disk: PosixDisk(), seed: seed, now: Clock.now())
+    let memberList = opened.memberList
     let restored = opened.restored
     // Release the memory used during recovery.
     Memory.trim()
     for note in restored.notes { report(.warning(note)) }
-    let listening = Listening(
+    let resources = StartupResources(
         signals: signals, server: server, socket: socket, poller: poller, inbound: inbound)
     do {
         return try run(
-            configuration, roster, gate, secrets, listening, restored, discovery, seed: seed, report)
+            configuration, memberList, admission, secrets, resources, restored, discovery, seed: seed, report)
     } catch {
         throw error as? StartError ?? .failure("\(error)")
     }
 }
 
 /// Reports any failure as a ``StartError``.
-private func starting<Result: ~Copyable>(_ body: () throws -> Result) throws(StartError) -> Result {
+private func withStartError<Result: ~Copyable>(_ body: () throws -> Result) throws(StartError) -> Result {
     do {
         return try body()
     } catch {
@@ -107,7 +111,7 @@ private func starting<Result: ~Copyable>(_ body: () throws -> Result) throws(Sta
 }
 
 /// The resources that a node has before its data directory is open.
-private struct Listening: ~Copyable {
+private struct StartupResources: ~Copyable {
     let signals: SignalSource
     let server: HTTPServer
     let socket: UDPSocket
@@ -122,7 +126,7 @@ private func watchForCluster(
 ) throws(SystemError)
     -> OwnedThread?
 {
-    guard discovery.planner.isCofounder, handler.isBlank else { return nil }
+    guard discovery.planner.bootstrapsWithPeers, handler.isBlank else { return nil }
     let stop = try Mailbox<Void>(capacity: 1)
     handler.begin(DiscoveryWatch(discovery: discovery, stop: stop))
     return try startThread(named: "discovery", owning: discovery) {
@@ -130,20 +134,20 @@ private func watchForCluster(
     }
 }
 
-private func makeMachineToken(_ configuration: NodeConfiguration, _ report: (NodeNews) -> Void)
-    -> MachineToken?
+private func makeMachineToken(_ configuration: NodeConfiguration, _ report: (NodeLogEvent) -> Void)
+    -> RecoveryToken?
 {
     do throws(SystemError) {
-        return try MachineToken(in: configuration.dataDirectory)
+        return try RecoveryToken(in: configuration.dataDirectory)
     } catch {
         report(.warning("parley recover --administrator won't work before the next start: \(error)"))
         return nil
     }
 }
 
-private func readSecrets(_ files: TLSFiles) throws(StartError) -> ServerSecrets {
+private func readSecrets(_ files: TLSFiles) throws(StartError) -> TLSCredentials {
     do throws(TLSError) {
-        return try ServerSecrets(files)
+        return try TLSCredentials(files)
     } catch {
         throw .usage(error.description)
     }
@@ -152,7 +156,7 @@ private func readSecrets(_ files: TLSFiles) throws(StartError) -> ServerSecrets 
 /// Larger bodies are for peers and imports only.
 private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     var limits = HTTP.Limits()
-    limits.bodies = memory.share(of: limits.bodies)
+    limits.partialBodies = memory.share(of: limits.partialBodies)
     limits.bodyLimits = [
         .init(prefix: PeerKeyring.path, bytes: 1 << 10),
         .init(prefix: ClusterView.path, bytes: 1 << 10),
@@ -169,97 +173,106 @@ private func openAuditFile(
     _ configuration: NodeConfiguration, reports: Mailbox<NodeInput>
 ) throws(StartError) -> AuditFile? {
     guard let log = configuration.auditLog else { return nil }
-    let settings = NativeAPI.Settings(
+    let settings = HTTPAPI.Settings(
         nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
         version: parleyVersion)
-    return try AuditFile(log, NativeAPI(settings: settings)) { _ = reports.post(.audit($0)) }
+    return try AuditFile(log, HTTPAPI(settings: settings)) { _ = reports.post(.audit($0)) }
 }
 
 /// Starts resolving the peers' host names for the transport and the node.
-private func findAddresses(
-    of members: [Roster.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
-) throws(SystemError) -> AddressFinder {
-    try AddressFinder(for: members) { peer, place, found in
-        guard peers.post(.locate(peer: peer, place: place, addresses: found)) else { return false }
+private func startResolver(
+    of members: [MemberList.Member], for peers: PeerTransport, _ mailbox: Mailbox<NodeInput>
+) throws(SystemError) -> DNSResolver {
+    try DNSResolver(for: members) { peer, index, found in
+        guard peers.post(.setAddresses(peer: peer, authority: index, addresses: found)) else { return false }
         if let first = found.first { mailbox.deliver(.address(peer, first)) }
         return true
-    } tell: {
-        mailbox.deliver(.name($0, place: $1, took: $2, isFound: $3))
+    } onLookup: {
+        mailbox.deliver(.lookup($0, index: $1, duration: $2, isFound: $3))
     }
 }
 
 /// The headers of every request to a peer.
-func peerHeaders(_ configuration: NodeConfiguration, _ roster: Roster, _ keyring: PeerKeyring) -> [String] {
+func peerHeaders(_ configuration: NodeConfiguration, _ memberList: MemberList, _ keyring: PeerKeyring)
+    -> [String]
+{
     var headers = [
-        "\(PeerHeader.level): \(configuration.highestLevel)",
+        "\(PeerHeader.level): \(configuration.maxFormatLevel)",
         "\(PeerHeader.version): \(parleyVersion)",
         "\(CacheBudgetPlanner.header): \(configuration.memory.limit)",
-        "\(PeerHeader.peerURL): \(roster.ownMember.url)",
+        "\(PeerHeader.peerURL): \(memberList.localMember.url)",
     ]
-    if let url = roster.ownMember.advertised { headers.append("\(PeerHeader.advertisedURL): \(url)") }
+    if let url = memberList.localMember.advertisedURL {
+        headers.append("\(PeerHeader.advertisedURL): \(url)")
+    }
     return headers + keyring.headers.map { "\($0.name): \($0.value)" }
 }
 
 /// Starts the threads, runs the node loop on the current one, and stops the threads.
 private func run(
-    _ configuration: NodeConfiguration, _ roster: Roster, _ gate: Gate, _ secrets: ServerSecrets?,
-    _ listening: consuming Listening, _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery,
-    seed: UInt64, _ report: @escaping @Sendable (NodeNews) -> Void
+    _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionAdmission,
+    _ secrets: TLSCredentials?,
+    _ resources: consuming StartupResources, _ restored: consuming Restored<PosixDisk>,
+    _ discovery: Discovery,
+    seed: UInt64, _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
     let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
-    try listening.poller.add(mailbox.bell.descriptor, token: NodeLoop.Token.mailbox, for: .read)
+    try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
     let disk = try Mailbox<LogCommand>(capacity: 65_536)
     let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
     let longReads = try Mailbox<LongRead?>(capacity: 256)
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
-    let exchange = try SecretExchange(gate.keyring, configuration, files, report)
-    let peers = try PeerTransport(headers: peerHeaders(configuration, roster, gate.keyring), files: files) {
+    let exchange = try SecretExchange(admission.keyring, configuration, files, report)
+    let peers = try PeerTransport(
+        headers: peerHeaders(configuration, memberList, admission.keyring), files: files
+    ) {
         mailbox.deliver(.peer($0))
     }
-    secrets?.follow(roster)
-    let secretFiles = try SecretFiles(
+    secrets?.updateMembers(memberList)
+    let secretFiles = try SecretReloader(
         secrets, keyFile: configuration.clusterKeyFile,
         keys: configuration.clusterKeys, log: RedirectedOutput.standardError
     ) { mailbox.deliver(.secrets($0)) }
     // Move the replica out: any remaining reference would keep the restored state in memory for as long as
     // the node runs.
     let replica = restored.takeReplica()
-    let entitlement = Entitlement(
-        own: roster.own, peers: roster.peers.map(\.id), standing: restored.standing,
+    let eligibility = VoteEligibility(
+        localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
         newDisk: restored.newDisk, at: Clock.now())
     let store = restored.checkpoints
-    let folder = restored.folder
+    let directory = restored.directory
     let checkpointThread = try startThread(
         named: "checkpoint",
         owning: CheckpointLoop(
-            store: store, cluster: roster.cluster, inbox: checkpoints, reports: mailbox,
+            store: store, cluster: memberList.cluster, inbox: checkpoints, reports: mailbox,
             memory: configuration.memory.forSecondState)
     ) { $0.run() }
-    let addresses = try findAddresses(of: roster.peers, for: peers, mailbox)
+    let addresses = try startResolver(of: memberList.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
-    let environment = NodeEnvironment(configuration: configuration, roster: roster, report: report)
-    let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), folder.identity?.salt ?? 0)
+    let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
+    let (processID, salt) = (UInt64(clamping: Clock.wallMicroseconds()), directory.identity?.salt ?? 0)
     let process = ProcessResources(
-        gate: gate,
-        http: HTTPTransport(environment: environment, server: listening.server, inbound: listening.inbound),
-        datagrams: Datagrams(socket: listening.socket, environment: environment, processID: processID),
+        gate: admission,
+        http: HTTPTransport(environment: environment, server: resources.server, inbound: resources.inbound),
+        datagrams: DatagramTransport(
+            socket: resources.socket, environment: environment, processID: processID),
         peerChannel: peers, resolver: addresses,
         faultControl: configuration.enablesFaults ? FaultControl() : nil, mailbox: mailbox, diskQueue: disk,
         checkpointQueue: checkpoints, longReadQueue: longReads, passwordQueue: passwords,
         backupQueue: backups, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
-        machineToken: makeMachineToken(configuration, report), persistedLevel: folder.level,
-        backupWriter: BackupOwner.writer(of: folder.path, salt: salt), processID: processID)
+        machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
+        backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID)
     let core = ReplicaCore(
-        environment: environment, replica: consume replica, eligibility: entitlement, seed: seed)
-    let loop = NodeLoop(core: core, process: process, poller: listening.poller, signals: listening.signals)
+        environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
+    let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)
     let (api, search) = (loop.components.services.responder.nativeAPI, loop.components.cluster.discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
     let diskThread = try startThread(
         named: "disk",
         owning: DiskLoop(
-            log: restored.log, inbox: disk, reports: mailbox, slowness: process.faultControl?.slowness)
+            log: restored.log, inbox: disk, reports: mailbox, injectedDelay: process.faultControl?.diskDelay)
     ) { $0.run() }
     let readThread = try startThread(
         named: "long reads", owning: ReadLoop(api: api, inbox: longReads, reports: mailbox)
@@ -272,8 +285,8 @@ private func run(
     let backupThread = try startThread(
         named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)
     ) { $0.run() }
-    report(.listening(url: roster.ownMember.clientURL))
-    for note in gate.notes { report(.warning(note)) }
+    report(.listening(url: memberList.localMember.clientURL))
+    for note in admission.securityWarnings { report(.warning(note)) }
     var failure: StartError?
     do throws(StartError) {
         try loop.run()
@@ -297,7 +310,7 @@ private func run(
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()
-    _ = folder.path  // Keeps the directory locked until here.
+    _ = directory.path  // Keeps the directory locked until here.
     if let failure { throw failure }
     return search.hasFoundCluster && !environment.isStopping ? nil : .stopped
 }

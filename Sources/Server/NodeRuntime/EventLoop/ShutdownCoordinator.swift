@@ -10,19 +10,19 @@ import Watches
 struct Drain {
     let began: Instant
     /// When the node stops waiting for connections to close by themselves.
-    var leavesAt = Instant.never
+    var closeDeadline = Instant.never
     /// When the process exits, after any connection handshakes in flight have completed.
     var endsAt = Instant.never
 
     /// How long a leader tries to transfer leadership. After this time a second signal ends the process
     /// immediately.
-    static let handover = Instant.Span.seconds(2)
+    static let transferTimeout = Instant.TimeAmount.seconds(2)
     /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
-    static let patience = Instant.Span.seconds(8)
+    static let requestTimeout = Instant.TimeAmount.seconds(8)
     /// How long connections may take to close.
-    static let farewell = Instant.Span.seconds(1)
+    static let closeTimeout = Instant.TimeAmount.seconds(1)
     /// How long the handshake of a connection may take.
-    static let handshake = Instant.Span.milliseconds(100)
+    static let handshakeTimeout = Instant.TimeAmount.milliseconds(100)
 }
 
 /// Stops the node gracefully: another node takes over, requests in flight finish, and new clients are sent
@@ -65,7 +65,7 @@ final class ShutdownCoordinator: LoopComponent {
         if let drain {
             // A second signal ends the process, unless it is just a duplicate of the first, sent by both a
             // terminal and a parent process.
-            if now >= drain.began + Drain.handover {
+            if now >= drain.began + Drain.transferTimeout {
                 environment.failure = "stopped immediately by a second signal"
             }
             return
@@ -74,7 +74,7 @@ final class ShutdownCoordinator: LoopComponent {
         drain = Drain(began: now)
         environment.runState = .handingOver
         gossip.leave()
-        if core.node.replica.raft.role == .leader, roster.members.count > 1 {
+        if core.node.replica.raft.role == .leader, memberList.members.count > 1 {
             core.step(.transferLeadership(to: nil))
         }
     }
@@ -82,8 +82,8 @@ final class ShutdownCoordinator: LoopComponent {
     private func advance() {
         guard let drain else { return }
         guard environment.isDraining else {
-            let mayLeave = core.node.replica.raft.role != .leader || roster.members.count == 1
-            if mayLeave || now >= drain.began + Drain.handover {
+            let mayLeave = core.node.replica.raft.role != .leader || memberList.members.count == 1
+            if mayLeave || now >= drain.began + Drain.transferTimeout {
                 // From now on clients are rejected.
                 environment.runState = .draining
                 hostedReplica.endLongRequests()
@@ -92,17 +92,17 @@ final class ShutdownCoordinator: LoopComponent {
         }
         // Requests in flight may have started to wait or to hold a resource.
         hostedReplica.settleWhileDraining()
-        let isLate = now >= drain.began + Drain.patience
+        let isLate = now >= drain.began + Drain.requestTimeout
         if isLate { failPendingRequests() }
-        if drain.leavesAt == .never {
+        if drain.closeDeadline == .never {
             // Peers must stay connected until then, because the requests depend on their messages.
             let isDone =
                 hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty
             guard isLate || isDone else { return }
-            self.drain?.leavesAt = now + Drain.farewell
+            self.drain?.closeDeadline = now + Drain.closeTimeout
             http.finishConnections()
-        } else if drain.endsAt == .never, http.isQuiet || now >= drain.leavesAt {
-            self.drain?.endsAt = now + Drain.handshake
+        } else if drain.endsAt == .never, http.isQuiet || now >= drain.closeDeadline {
+            self.drain?.endsAt = now + Drain.handshakeTimeout
             if isPlanted(.stopResetsClients) { return }
             http.dropNewConnections()
         }
@@ -116,15 +116,16 @@ final class ShutdownCoordinator: LoopComponent {
             case .write(let handle, let plan): responder.reject(handle, .outcomeUnknown, plan.traits)
             case .importing(let importing):
                 responder.reject(importing.handle, .outcomeUnknown, importing.plan.traits)
-            case .taking(let removal): participants.finishRemoval(removal, count: 0, .outcomeUnknown)
+            case .removingMessages(let removal):
+                participants.finishRemoval(removal, count: 0, .outcomeUnknown)
             case .read(let handle, let plan, _): responder.reject(handle, .shuttingDown, plan.traits)
             case .local(let handle, let plan), .log(let handle, let plan):
                 responder.reject(handle, .shuttingDown, plan.traits)
             case .message(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
             case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
-            case .asking(let handle, _): responder.reject(handle, .shuttingDown, RequestTraits())
+            case .authorizing(let handle, _): responder.reject(handle, .shuttingDown, RequestTraits())
             case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
-            case .renewal, .arriving, .unattended: break
+            case .renewal, .largeBody, .background: break
             }
         }
     }

@@ -7,20 +7,20 @@ import Store
 import WAL
 
 /// An opened data directory and the members of its cluster.
-struct Opened<D: Disk>: ~Copyable {
+struct OpenedDirectory<D: Disk>: ~Copyable {
     var restored: Restored<D>
-    let roster: Roster
+    let memberList: MemberList
 }
 
 /// Opens the configured data directory. The configured members apply only to the first start; afterwards the
 /// replicated member list takes precedence.
-func open<D: Disk>(
+func openDataDirectory<D: Disk>(
     _ configuration: NodeConfiguration, disk: D, seed: UInt64, now: Instant
-) throws(StartError) -> Opened<D> {
-    let listed = try Roster(configuration)
+) throws(StartError) -> OpenedDirectory<D> {
+    let listed = try MemberList(configuration)
     let owner = try owner(of: configuration, on: disk)
-    let isListed = owner.map { $0.cluster == listed.cluster && $0.node == listed.own } ?? true
-    var options = Raft.Options(id: owner?.node ?? listed.own)
+    let isListed = owner.map { $0.cluster == listed.cluster && $0.node == listed.localID } ?? true
+    var options = Raft.Options(id: owner?.node ?? listed.localID)
     options.heartbeatInterval = configuration.heartbeat
     options.electionTimeout = configuration.electionTimeout..<(configuration.electionTimeout * 2)
     options.maxUncommittedBytes = configuration.memory.share(of: options.maxUncommittedBytes)
@@ -38,10 +38,10 @@ func open<D: Disk>(
     do {
         var restored = try restore(settings, disk: disk, seed: seed, now: now)
         let agreed = restored.replica.keyspace.memberList
-        guard agreed.version > 0, let owner = restored.folder.identity else {
-            try restored.folder.verify(
-                cluster: listed.cluster, node: listed.own, nodeName: configuration.name)
-            return Opened(restored: restored, roster: listed)
+        guard agreed.version > 0, let owner = restored.directory.identity else {
+            try restored.directory.verify(
+                cluster: listed.cluster, node: listed.localID, nodeName: configuration.name)
+            return OpenedDirectory(restored: restored, memberList: listed)
         }
         let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
         // A list that names no current or former member was meant for another directory. The state keeps only
@@ -50,25 +50,25 @@ func open<D: Disk>(
             isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
             || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }
         guard mayBeOurs, !restored.replica.raft.configuration.voters.isEmpty else {
-            try restored.folder.verify(
-                cluster: listed.cluster, node: listed.own, nodeName: configuration.name)
+            try restored.directory.verify(
+                cluster: listed.cluster, node: listed.localID, nodeName: configuration.name)
             throw StartError.failure(
                 "the data directory \(configuration.dataDirectory) does not record the voters")
         }
         if listed.members.count > 1,
-            others.count < listed.peers.count || agreed.staying.count > others.count + 1
+            others.count < listed.peers.count || agreed.active.count > others.count + 1
         {
-            let names = agreed.staying.map(\.name).joined(separator: ", ")
+            let names = agreed.active.map(\.name).joined(separator: ", ")
             restored.notes.append(
                 "the members are now \(names): --cluster applies only to the first start, and is ignored")
         }
-        return Opened(
+        return OpenedDirectory(
             restored: restored,
-            roster: Roster(
+            memberList: MemberList(
                 of: owner, restored.replica.members, startedAs: listed, guessesURL: configuration.guessesURL))
     } catch let error as StartError {
         throw error
-    } catch DataFolderError.foreign(let path, let reason) {
+    } catch DataDirectoryError.foreign(let path, let reason) {
         throw .failure(
             "the data directory \(path) does not match the flags (\(reason)): --cluster-name and the names "
                 + "in --cluster must be those of its bootstrap or restore")
@@ -79,9 +79,9 @@ func open<D: Disk>(
 
 func owner<D: Disk>(
     of configuration: NodeConfiguration, on disk: D
-) throws(StartError) -> FolderIdentity? {
-    do throws(DataFolderError) {
-        return try DataFolder.owner(of: configuration.dataDirectory, on: disk)
+) throws(StartError) -> DirectoryIdentity? {
+    do throws(DataDirectoryError) {
+        return try DataDirectory.owner(of: configuration.dataDirectory, on: disk)
     } catch {
         throw .failure(error.description)
     }

@@ -8,7 +8,7 @@ import Wire
 /// A node's injected faults, the transfers that they delay, and the changes being propagated to peers.
 final class FaultControl {
     /// A delayed transfer.
-    enum Held: Sendable {
+    enum DelayedTransfer: Sendable {
         /// An outbound batch.
         case batch(Envelope)
         /// An inbound snapshot chunk.
@@ -19,26 +19,26 @@ final class FaultControl {
     struct Change {
         var handle: RequestHandle
         var plan: FaultPlan
-        var action: FaultOrder.Action
+        var action: FaultCommand.Action
         var status: FaultStatus
         /// The peers that have not responded, by batch number.
-        var open: [UInt64: NodeID] = [:]
+        var pending: [UInt64: NodeID] = [:]
     }
 
     /// The maximum number of changes in progress.
-    static let mostChanges = 64
+    static let maxChanges = 64
     /// Batch numbers from here on carry fault commands. Ordinary batches never get this high.
     static let firstBatch: UInt64 = 1 << 63
 
     var table = FaultTable()
-    var held = DelayLine<Held>()
+    var delayed = DelayQueue<DelayedTransfer>()
     /// The snapshot being fetched, and its source.
     var fetch: (id: UInt64, source: NodeID)?
     var changes: [UInt64: Change] = [:]
     /// Shared with the disk thread.
-    let slowness = DiskSlowness()
+    let diskDelay = InjectedDiskDelay()
     /// How long the node pauses at the end of this turn.
-    var pause: Instant.Span?
+    var pause: Instant.TimeAmount?
     private var lastBatch = firstBatch
     private var lastFault = 0
     private var lastChange: UInt64 = 0
@@ -46,7 +46,7 @@ final class FaultControl {
     init() {}
 
     /// When the next fault expires or the next delayed transfer is due.
-    var deadline: Instant { min(table.deadline, held.deadline) }
+    var deadline: Instant { min(table.deadline, delayed.deadline) }
 
     func nextBatch() -> UInt64 {
         lastBatch += 1
@@ -66,7 +66,7 @@ final class FaultControl {
     }
 
     /// Returns the change to which a batch belongs.
-    func change(of batch: UInt64) -> UInt64? { changes.first { $0.value.open[batch] != nil }?.key }
+    func change(of batch: UInt64) -> UInt64? { changes.first { $0.value.pending[batch] != nil }?.key }
 }
 
 /// The fault injection metrics.
@@ -93,13 +93,13 @@ struct FaultMetrics {
 
 // MARK: - Names
 
-extension Roster {
+extension MemberList {
     private func name(_ node: NodeID) -> String { member(node)?.name ?? "\(node)" }
     private func name(_ node: NodeID?) -> String { node.map { name($0) } ?? "*" }
     private func names(_ nodes: [NodeID]) -> [String] { nodes.map { name($0) } }
 
     /// Returns a short description of a fault for the log.
-    func words(_ kind: Fault.Kind) -> String {
+    func describe(_ kind: Fault.Kind) -> String {
         func list(_ nodes: [NodeID]) -> String { names(nodes).joined(separator: ",") }
         switch kind {
         case .link(let from, let to, let effect):

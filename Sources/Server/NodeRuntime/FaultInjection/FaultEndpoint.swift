@@ -40,7 +40,7 @@ final class FaultEndpoint: EnvironmentAccess {
     func handleReport(_ event: PeerReport) -> Bool {
         guard faultControl != nil else { return false }
         switch event {
-        case .answered(_, let batch, let status, _) where batch >= FaultControl.firstBatch:
+        case .responded(_, let batch, let status, _) where batch >= FaultControl.firstBatch:
             recordReply(batch, status: status)
         case .failed(_, let batch, _, _) where batch >= FaultControl.firstBatch:
             recordReply(batch, status: nil)
@@ -55,10 +55,10 @@ final class FaultEndpoint: EnvironmentAccess {
                 handle, .featureDisabled, plan.traits,
                 detail: "fault injection is not enabled: start the nodes with --enable-faults")
         }
-        let action: FaultOrder.Action
+        let action: FaultCommand.Action
         switch resolve(plan.action) {
         case .list:
-            let status = control.status(roster, at: now, wall: wall)
+            let status = control.status(memberList, at: now, wall: wall)
             return responder.send(
                 handle,
                 responder.nativeAPI.render(fault: plan, status: status, context: core.responseContext()))
@@ -71,37 +71,37 @@ final class FaultEndpoint: EnvironmentAccess {
             return responder.reject(
                 handle, .faultNotFound, plan.traits, detail: "no fault has the id '\(id)'")
         }
-        guard control.changes.count < FaultControl.mostChanges else {
+        guard control.changes.count < FaultControl.maxChanges else {
             return responder.reject(
                 handle, .overloaded, plan.traits, detail: "too many fault changes are in progress")
         }
         var status = FaultStatus(items: [], total: control.table.total)
         // A node that is to be paused first notifies its peers and responds to its client.
-        if !action.pauses(roster.own) {
+        if !action.pauses(memberList.localID) {
             guard let done = injector?.apply(action) else {
                 return responder.reject(handle, .tooManyFaults, plan.traits)
             }
             (status.isNew, status.healed) = done
-        } else if control.table.count >= FaultTable.most {
+        } else if control.table.count >= FaultTable.maxFaults {
             return responder.reject(handle, .tooManyFaults, plan.traits)
         }
         status.appliedOn = [configuration.name]
         sendToPeers(FaultControl.Change(handle: handle, plan: plan, action: action, status: status))
     }
 
-    private enum Resolved { case list, order(FaultOrder.Action), unknownMember(String) }
+    private enum Resolved { case list, order(FaultCommand.Action), unknownMember(String) }
 
     /// Replaces member names with node IDs.
     private func resolve(_ action: FaultPlan.Action) -> Resolved {
-        let roster = roster
+        let memberList = memberList
         var unknownMember: String?
         func nodeID(_ name: String) -> NodeID {
-            if let member = roster.member(named: name) { return member.id }
+            if let member = memberList.member(named: name) { return member.id }
             unknownMember = unknownMember ?? name
             return .zero
         }
         var kind: Fault.Kind
-        let span: Instant.Span
+        let span: Instant.TimeAmount
         switch action {
         case .list: return .list
         case .heal(let id): return .order(.heal(id: id))
@@ -113,7 +113,7 @@ final class FaultEndpoint: EnvironmentAccess {
             var numbers = groups.map { $0.map(nodeID) }
             let between = bridge.map(nodeID)
             let named = Set(numbers.joined()).union(between)
-            let others = roster.members.map(\.id).filter { !named.contains($0) }
+            let others = memberList.members.map(\.id).filter { !named.contains($0) }
             if !others.isEmpty { numbers.append(others) }
             kind = .partition(.groups(numbers, bridge: between))
             span = ttl
@@ -138,13 +138,13 @@ final class FaultEndpoint: EnvironmentAccess {
     /// Sends a change to all peers, bypassing the injected faults.
     private func sendToPeers(_ change: FaultControl.Change) {
         var change = change
-        for peer in roster.peers {
+        for peer in memberList.peers {
             guard let batch = faultControl?.nextBatch() else { return }
-            let order = FaultOrder(
-                cluster: roster.cluster, from: roster.own, to: peer.id, action: change.action)
+            let order = FaultCommand(
+                cluster: memberList.cluster, from: memberList.localID, to: peer.id, action: change.action)
             let url = peer.url + "/peer/faults"
             if peerChannel.post(.send(peer: peer.id, batch: batch, url: url, body: order.encode())) {
-                change.open[batch] = peer.id
+                change.pending[batch] = peer.id
             } else {
                 change.status.unreachable.append(peer.name)
             }
@@ -156,13 +156,13 @@ final class FaultEndpoint: EnvironmentAccess {
     /// Records a peer's response to a fault command, or its failure to respond.
     private func recordReply(_ batch: UInt64, status: Int?) {
         guard let number = faultControl?.change(of: batch), var change = faultControl?.changes[number],
-            let peer = change.open.removeValue(forKey: batch)
+            let peer = change.pending.removeValue(forKey: batch)
         else { return }
         let name = name(of: peer)
         switch status {
         case 200?: change.status.appliedOn.append(name)
         case nil: change.status.unreachable.append(name)
-        default: change.status.refused.append(name)
+        default: change.status.rejectedBy.append(name)
         }
         faultControl?.changes[number] = change
         finish(number)
@@ -170,9 +170,9 @@ final class FaultEndpoint: EnvironmentAccess {
 
     /// Responds to the client once every peer has responded or failed.
     private func finish(_ number: UInt64) {
-        guard var change = faultControl?.changes[number], change.open.isEmpty else { return }
+        guard var change = faultControl?.changes[number], change.pending.isEmpty else { return }
         faultControl?.changes[number] = nil
-        if change.action.pauses(roster.own) {
+        if change.action.pauses(memberList.localID) {
             guard let done = injector?.apply(change.action) else {
                 return responder.reject(change.handle, .tooManyFaults, change.plan.traits)
             }
@@ -180,12 +180,12 @@ final class FaultEndpoint: EnvironmentAccess {
         }
         change.status.appliedOn.sort()
         change.status.unreachable.sort()
-        change.status.refused.sort()
+        change.status.rejectedBy.sort()
         if case .set(let id, let kind, let ttl) = change.action {
             let known = faultControl?.table.faults.first { $0.fault.id == id }
             let fault = known?.fault ?? Fault(id: id, kind: kind, expires: now + ttl)
             let hits = known?.hits ?? FaultHits()
-            change.status.items = [FaultControl.item(fault, hits, roster, at: now, wall: wall)]
+            change.status.items = [FaultControl.item(fault, hits, memberList, at: now, wall: wall)]
         }
         responder.send(
             change.handle,
@@ -199,11 +199,13 @@ final class FaultEndpoint: EnvironmentAccess {
             return responder.rejectPeer(
                 handle, .featureDisabled, "fault injection is not enabled on this node")
         }
-        let order: FaultOrder
+        let order: FaultCommand
         do throws(ByteReaderError) {
-            order = try FaultOrder(decoding: request.body)
+            order = try FaultCommand(decoding: request.body)
         } catch { return responder.rejectPeer(handle, .badRequest, "the body is not a valid fault command") }
-        guard order.cluster == roster.cluster, order.to == roster.own, roster.member(order.from) != nil else {
+        guard order.cluster == memberList.cluster, order.to == memberList.localID,
+            memberList.member(order.from) != nil
+        else {
             return responder.rejectPeer(handle, .misdirectedHost, "the fault command is for another node")
         }
         guard injector?.apply(order.action) != nil else {
@@ -216,26 +218,26 @@ final class FaultEndpoint: EnvironmentAccess {
 
 extension FaultControl {
     /// Returns the active faults.
-    func status(_ roster: Roster, at now: Instant, wall: WallTime) -> FaultStatus {
+    func status(_ memberList: MemberList, at now: Instant, wall: WallTime) -> FaultStatus {
         let acting = table.faults.filter { $0.fault.expires > now }
         return FaultStatus(
-            items: acting.map { Self.item($0.fault, $0.hits, roster, at: now, wall: wall) },
+            items: acting.map { Self.item($0.fault, $0.hits, memberList, at: now, wall: wall) },
             total: table.total)
     }
 
     /// Returns a fault's API representation.
     static func item(
-        _ fault: Fault, _ hits: FaultHits, _ roster: Roster, at now: Instant, wall: WallTime
+        _ fault: Fault, _ hits: FaultHits, _ memberList: MemberList, at now: Instant, wall: WallTime
     ) -> FaultStatus.Item {
         let left = fault.expires - now
         return FaultStatus.Item(
-            id: fault.id, kind: roster.view(fault.kind),
+            id: fault.id, kind: memberList.view(fault.kind),
             expires: WallTime(milliseconds: wall.milliseconds + left.milliseconds),
-            left: left, hits: hits)
+            remaining: left, hits: hits)
     }
 }
 
-extension FaultOrder.Action {
+extension FaultCommand.Action {
     /// Whether the action pauses this node.
     fileprivate func pauses(_ own: NodeID) -> Bool {
         if case .set(_, .pause(own), _) = self { true } else { false }

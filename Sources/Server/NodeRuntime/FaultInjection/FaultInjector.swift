@@ -16,7 +16,7 @@ final class FaultInjector: LoopComponent {
     private let peerChannel: any PeerChannel
     private let control: FaultControl
     /// Sends or receives a transfer whose delay is over.
-    var onRelease: (FaultControl.Held) -> Void = { _ in }
+    var onRelease: (FaultControl.DelayedTransfer) -> Void = { _ in }
 
     init(environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, control: FaultControl)
     {
@@ -36,17 +36,17 @@ final class FaultInjector: LoopComponent {
     /// receiver or to this node's Raft.
     func allowsSending(_ envelope: Envelope, transmit: (Envelope) -> Void) -> Bool {
         let bytes = envelope.messages.reduce(64) { $0 + $1.encodedSizeHint }
-        let verdict = control.table.decide(from: roster.own, to: envelope.to, bytes: bytes, at: now)
+        let verdict = control.table.decide(from: memberList.localID, to: envelope.to, bytes: bytes, at: now)
         switch verdict {
         case .pass: return true
-        case .drop(let isCut): core.node.lose(envelope.batch, to: envelope.to, isCut: isCut)
+        case .drop(let isCut): core.node.dropBatch(envelope.batch, to: envelope.to, isPartitioned: isCut)
         case .deliver(let delay, let copies):
             // A duplicate is the same batch again, which the receiver recognises by its number.
             for _ in 0..<copies {
                 if delay == .zero {
                     transmit(envelope)
                 } else if !delayTransfer(.batch(envelope), bytes, for: delay) {
-                    core.node.lose(envelope.batch, to: envelope.to, isCut: false)
+                    core.node.dropBatch(envelope.batch, to: envelope.to, isPartitioned: false)
                 }
             }
         }
@@ -54,27 +54,27 @@ final class FaultInjector: LoopComponent {
     }
 
     private func delayTransfer(
-        _ transfer: FaultControl.Held, _ bytes: Int, for delay: Instant.Span
+        _ transfer: FaultControl.DelayedTransfer, _ bytes: Int, for delay: Instant.TimeAmount
     ) -> Bool {
-        if control.held.hold(transfer, bytes: bytes, until: now + delay) { return true }
-        control.table.noteOverflow()
+        if control.delayed.enqueue(transfer, bytes: bytes, until: now + delay) { return true }
+        control.table.recordOverflow()
         return false
     }
 
     /// Whether a fault blocks traffic from a peer to this node.
-    func isCut(from peer: NodeID) -> Bool { control.table.cuts(peer, roster.own, at: now) }
+    func isCut(from peer: NodeID) -> Bool { control.table.isBlocked(peer, memberList.localID, at: now) }
 
     /// Whether a received batch must be dropped because its sender did not know of the partition.
     func isLost(_ envelope: Envelope) -> Bool {
         guard isCut(from: envelope.from) else { return false }
-        control.table.noteCut(envelope.from, roster.own, at: now)
+        control.table.recordBlocked(envelope.from, memberList.localID, at: now)
         return true
     }
 
     /// Whether a snapshot request reaches its source. If it does not, the fetch eventually times out.
     func allowsFetch(_ source: NodeID, in fetch: UInt64) -> Bool {
         control.fetch = (fetch, source)
-        if case .drop = control.table.decide(from: roster.own, to: source, bytes: 256, at: now) {
+        if case .drop = control.table.decide(from: memberList.localID, to: source, bytes: 256, at: now) {
             return false
         }
         return true
@@ -84,10 +84,10 @@ final class FaultInjector: LoopComponent {
     func allowsReceiving(_ event: PeerReport) -> Bool {
         switch event {
 
-        case .answered(let peer, let batch, _, let body):
+        case .responded(let peer, let batch, _, let body):
             guard isCut(from: peer) else { return true }
-            if !body.isEmpty { control.table.noteCut(peer, roster.own, at: now) }
-            core.node.lose(batch, to: peer, isCut: true)
+            if !body.isEmpty { control.table.recordBlocked(peer, memberList.localID, at: now) }
+            core.node.dropBatch(batch, to: peer, isPartitioned: true)
             return false
         case .fetched(let id, let offset, let bytes, let isLast):
             guard let fetch = control.fetch, fetch.id == id else { return true }
@@ -101,11 +101,11 @@ final class FaultInjector: LoopComponent {
     func allowsReceiving(
         _ id: UInt64, _ offset: UInt64, _ bytes: [UInt8], isLast: Bool, from source: NodeID
     ) -> Bool {
-        switch control.table.decide(from: source, to: roster.own, bytes: bytes.count, at: now) {
+        switch control.table.decide(from: source, to: memberList.localID, bytes: bytes.count, at: now) {
         case .pass: return true
         case .deliver(.zero, _): return true
         case .deliver(let delay, _):
-            let part = FaultControl.Held.part(id: id, offset: offset, bytes: bytes, isLast: isLast)
+            let part = FaultControl.DelayedTransfer.part(id: id, offset: offset, bytes: bytes, isLast: isLast)
             if delayTransfer(part, bytes.count, for: delay) { return false }
         case .drop: break
         }
@@ -120,14 +120,14 @@ final class FaultInjector: LoopComponent {
             log(fault.id, fault.kind, "has expired")
         }
         updateDiskDelay()
-        while let held = control.held.next(at: now) {
+        while let held = control.delayed.next(at: now) {
             onRelease(held)
         }
     }
 
     private func updateDiskDelay() {
 
-        control.slowness.set(control.table.diskDelay(of: roster.own, at: now))
+        control.diskDelay.set(control.table.diskDelay(of: memberList.localID, at: now))
     }
 
     /// Applies an injected pause, during which no timer, message or client is handled.
@@ -139,7 +139,7 @@ final class FaultInjector: LoopComponent {
 
     /// Applies a change locally, and returns whether a fault was added and which were healed. Returns nil if
     /// there are too many faults.
-    func apply(_ action: FaultOrder.Action) -> (isNew: Bool, healed: [String])? {
+    func apply(_ action: FaultCommand.Action) -> (isNew: Bool, healed: [String])? {
         defer { updateDiskDelay() }
         switch action {
         case .heal(let id):
@@ -152,12 +152,12 @@ final class FaultInjector: LoopComponent {
                 replaced = try control.table.set(Fault(id: id, kind: kind, expires: now + ttl), at: now)
             } catch { return nil }
             log(id, kind, "is active for \(ttl.milliseconds) ms")
-            if case .pause(roster.own) = kind { control.pause = ttl }
+            if case .pause(memberList.localID) = kind { control.pause = ttl }
             return (replaced == nil, [])
         }
     }
 
     private func log(_ id: String, _ kind: Fault.Kind, _ change: String) {
-        report(.warning("fault \(id) (\(roster.words(kind))) \(change)"))
+        report(.warning("fault \(id) (\(memberList.describe(kind))) \(change)"))
     }
 }

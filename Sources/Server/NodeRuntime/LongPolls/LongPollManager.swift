@@ -17,7 +17,7 @@ final class LongPollManager: LoopComponent {
     private let transport: any ClientTransport
     private let waiters: Waiters
     private let outbox: Outbox
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let tracer: RequestTracer
     private let responder: Responder
     private let submitter: CommandSubmitter
@@ -30,7 +30,7 @@ final class LongPollManager: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, waiters: Waiters,
-        outbox: Outbox, datagrams: Datagrams, tracer: RequestTracer, responder: Responder,
+        outbox: Outbox, datagrams: DatagramTransport, tracer: RequestTracer, responder: Responder,
         submitter: CommandSubmitter, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
     ) {
         self.environment = environment
@@ -90,17 +90,18 @@ final class LongPollManager: LoopComponent {
     /// Cleans up after a request that stopped waiting before it completed.
     func cancel(_ waiter: Waiter) {
         switch waiter.cause {
-        case .snapshot(_, let id?): datagrams.links.endCut(id, at: now)
+        case .snapshot(_, let id?): datagrams.links.endSnapshot(id, at: now)
         case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
         // With an idempotency key the client may retry and keep its queue position.
-        case .end(let request, let plan, _) where plan.once == nil: submitter.abandon(request)
+        case .completion(let request, let plan, _) where plan.idempotencyKey == nil:
+            submitter.abandon(request)
         default: break
         }
     }
 
     /// How long a client that is to receive or keep a resource may be silent. Keep-alive probes are frequent
     /// enough that a live client rarely reaches this.
-    static var maxSilence: Instant.Span { .seconds(7) }
+    static var maxSilence: Instant.TimeAmount { .seconds(7) }
 
     /// Closes the connection of a waiting client that has gone silent, so that the resource goes to the next
     /// waiter.
@@ -109,7 +110,7 @@ final class LongPollManager: LoopComponent {
         guard transport.silence(of: handle) > Self.maxSilence else { return false }
         transport.close(handle)
         responder.notifyClosed(handle)
-        waiters.finishTry(handle)
+        waiters.finishRetry(handle)
         return true
     }
 
@@ -120,8 +121,8 @@ final class LongPollManager: LoopComponent {
         transport.watch(handle, false)
         switch waiter.cause {
         case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
-        case .turn(_, let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
-        case .end(let request, let plan, _):
+        case .retry(_, let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
+        case .completion(let request, let plan, _):
             // The majority may have granted it meanwhile.
             responder.reject(handle, .outcomeUnknown, plan.traits, detail: outage.detail, requestID: request)
         default: preconditionFailure("the request does not wait for replicated state")

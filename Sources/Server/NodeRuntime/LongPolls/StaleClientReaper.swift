@@ -65,7 +65,7 @@ final class StaleClientReaper: LoopComponent {
         }
         // Events and messages are delivered without a quorum, but not to a node that is removed or out of
         // service.
-        let kinds: [StreamTopic.Kind] = staleness.permanentOutage == nil ? [.seat] : [.seat, .events, .inbox]
+        let kinds: [StreamTopic.Kind] = staleness.permanentOutage == nil ? [.lock] : [.lock, .events, .inbox]
         for (handle, format) in streams.all(of: kinds) {
             guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }
             streams.remove(handle)
@@ -87,12 +87,12 @@ extension Waiter.Cause {
     /// Whether the request waits for a change of replicated state, with no short timeout of its own.
     fileprivate var needsCurrentState: Bool {
         switch self {
-        case .change, .turn, .end: true
+        case .change, .retry, .completion: true
         case .revision, .transition, .message, .snapshot, .delivery, .backup, .transfer: false
         }
     }
 
-    var maxLag: Instant.Span? {
+    var maxLag: Instant.TimeAmount? {
         if case .change(let plan) = self { plan.freshness.maxLag } else { nil }
     }
 }

@@ -3,27 +3,29 @@ import Primitives
 /// Decides how long a node without contact to a leader keeps serving its waiting clients.
 struct StalenessLimits {
     /// An ordinary election takes less than this lag. No client is disconnected before it.
-    let minimum: Instant.Span
+    let minimum: Instant.TimeAmount
     /// The lag after which every client is disconnected.
-    let maximum: Instant.Span
+    let maximum: Instant.TimeAmount
     /// The `max_lag` of the latest stream on each connection slot.
-    private var maxLags: [UInt32: Instant.Span] = [:]
+    private var maxLags: [UInt32: Instant.TimeAmount] = [:]
     private var nextCheck = Instant.zero
 
     /// How often the clients of a lagging node are checked.
-    static let interval = Instant.Span.milliseconds(250)
+    static let interval = Instant.TimeAmount.milliseconds(250)
 
-    init(electionTimeout: Instant.Span) { (minimum, maximum) = (electionTimeout * 4, electionTimeout * 10) }
+    init(electionTimeout: Instant.TimeAmount) {
+        (minimum, maximum) = (electionTimeout * 4, electionTimeout * 10)
+    }
 
     /// Records the `max_lag` of a new stream.
-    mutating func set(maxLag: Instant.Span?, on handle: RequestHandle) {
+    mutating func set(maxLag: Instant.TimeAmount?, on handle: RequestHandle) {
         maxLags[handle.slot] = maxLag
     }
 
-    func maxLag(on handle: RequestHandle) -> Instant.Span? { maxLags[handle.slot] }
+    func maxLag(on handle: RequestHandle) -> Instant.TimeAmount? { maxLags[handle.slot] }
 
     /// Whether a client with this `max_lag` must fail over to another node.
-    func isExceeded(by lag: Instant.Span, maxLag: Instant.Span?) -> Bool {
+    func isExceeded(by lag: Instant.TimeAmount, maxLag: Instant.TimeAmount?) -> Bool {
         lag >= min(maximum, max(minimum, maxLag ?? maximum))
     }
 

@@ -18,12 +18,12 @@ final class StalenessPolicy: EnvironmentAccess {
         limits = StalenessLimits(electionTimeout: environment.configuration.electionTimeout)
     }
 
-    var minTimeout: Instant.Span { limits.minimum }
+    var minTimeout: Instant.TimeAmount { limits.minimum }
     var nextCheck: Instant { limits.deadline(currentAsOf: permanentOutage == nil ? currentAsOf : .zero) }
 
     func recordCheck() { limits.didCheck(at: now) }
-    func set(maxLag: Instant.Span?, on handle: RequestHandle) { limits.set(maxLag: maxLag, on: handle) }
-    func maxLag(on handle: RequestHandle) -> Instant.Span? { limits.maxLag(on: handle) }
+    func set(maxLag: Instant.TimeAmount?, on handle: RequestHandle) { limits.set(maxLag: maxLag, on: handle) }
+    func maxLag(on handle: RequestHandle) -> Instant.TimeAmount? { limits.maxLag(on: handle) }
 
     /// Why a waiting client is sent to another node.
     typealias Outage = (code: ProblemCode, detail: String)
@@ -52,7 +52,7 @@ final class StalenessPolicy: EnvironmentAccess {
     }
 
     /// Returns why a client with this `max_lag` cannot keep waiting here, or nil if it can.
-    func outage(maxLag: Instant.Span?) -> Outage? {
+    func outage(maxLag: Instant.TimeAmount?) -> Outage? {
         if let permanentOutage = permanentOutage { return permanentOutage }
         let lag = now - currentAsOf
         guard limits.isExceeded(by: lag, maxLag: maxLag) else { return nil }
@@ -63,9 +63,9 @@ final class StalenessPolicy: EnvironmentAccess {
     }
 }
 
-extension Freshness {
+extension ReadConsistency {
     /// The `max_lag` of a stale read.
-    var maxLag: Instant.Span? {
+    var maxLag: Instant.TimeAmount? {
         if case .stale(let maxLag, _) = level { maxLag } else { nil }
     }
 }

@@ -9,15 +9,16 @@ final class StreamManager: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
     private let streams: Streams
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let rateLimits: RateLimitEnforcer
     private let notifier: InboxNotifier
-    let lockStates = SeatLines()
+    let lockStates = LockStateCache()
 
     init(
-        environment: NodeEnvironment, transport: any ClientTransport, streams: Streams, datagrams: Datagrams,
+        environment: NodeEnvironment, transport: any ClientTransport, streams: Streams,
+        datagrams: DatagramTransport,
         buffers: ResponseBuffers, responder: Responder, rateLimits: RateLimitEnforcer, notifier: InboxNotifier
     ) {
         self.environment = environment
@@ -38,12 +39,12 @@ final class StreamManager: LoopComponent {
 
     /// Starts a stream. Its first lines are sent at the end of the turn.
     func begin(
-        _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.Span?,
+        _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.TimeAmount?,
         _ traits: RequestTraits, on handle: RequestHandle
     ) {
         guard sendHead(handle, head, traits, isFull: streams.isFull) else { return }
         let format: WatchFormat = traits.flags.contains(.events) ? .events : .lines
-        streams.add(handle, source, format: format, most: limit, wait: wait, at: now)
+        streams.add(handle, source, format: format, limit: limit, wait: wait, at: now)
     }
 
     /// Sends a stream's response head. Returns false if no body follows, because the client was rejected, has
@@ -70,14 +71,14 @@ final class StreamManager: LoopComponent {
 
     /// Sends new data to the streams that are due.
     private func sendDue() {
-        if datagrams.events.takeNews() { streams.stir(.events) }
+        if datagrams.events.takeHasNewEvents() { streams.wake(.events) }
         notifier.wakeInboxReaders()
         guard streams.deadline <= now else { return }
         lockStates.beginTurn()
         for handle in streams.takeDue(at: now) {
             let step = streams.step(
                 handle,
-                canTake: transport.outputCount(of: handle) <= Streams.unsent
+                isWritable: transport.outputCount(of: handle) <= Streams.maxUnsentBytes
                     && buffers.mayBuffer(0, on: handle),
                 isStopping: environment.isDraining, at: now)
             guard let step else { continue }
@@ -86,8 +87,8 @@ final class StreamManager: LoopComponent {
                 transport.endStream(handle)
                 continue
             }
-            step.source.wasTold()
-            if step.isOver { transport.endStream(handle, step.farewell) }
+            step.source.didSend()
+            if step.isOver { transport.endStream(handle, step.trailer) }
         }
     }
 }

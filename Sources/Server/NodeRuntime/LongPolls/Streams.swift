@@ -9,18 +9,18 @@ protocol StreamSource: AnyObject {
     /// The topic whose notifications wake the stream.
     var topic: StreamTopic { get }
     /// Returns the new data, at most `limit` items.
-    func next(most: Int) -> StreamPiece
+    func next(limit: Int) -> StreamChunk
     /// Called after the last chunk was written to the connection.
-    func wasTold()
+    func didSend()
     /// Returns the bytes to send when the stream has been idle for long.
-    func signOfLife() -> [UInt8]
+    func heartbeat() -> [UInt8]
     /// Returns the bytes to send at the end, unless the stream ends by reaching its item limit.
-    func farewell(isStopping: Bool) -> [UInt8]
+    func trailer(isStopping: Bool) -> [UInt8]
 }
 
 extension StreamSource {
-    func wasTold() {}
-    func farewell(isStopping: Bool) -> [UInt8] { [] }
+    func didSend() {}
+    func trailer(isStopping: Bool) -> [UInt8] { [] }
 }
 
 /// A subject to which streams subscribe.
@@ -28,9 +28,9 @@ enum StreamTopic: Hashable {
     case events, transitions, audit
     case inbox(String)
     /// A lock or an election, by its row.
-    case seat(RowKey)
+    case lock(RowKey)
 
-    enum Kind { case events, transitions, audit, inbox, seat }
+    enum Kind { case events, transitions, audit, inbox, lock }
 
     var kind: Kind {
         switch self {
@@ -38,18 +38,18 @@ enum StreamTopic: Hashable {
         case .transitions: .transitions
         case .audit: .audit
         case .inbox: .inbox
-        case .seat: .seat
+        case .lock: .lock
         }
     }
 }
 
 /// New data for a stream.
-struct StreamPiece {
+struct StreamChunk {
     var lines: [UInt8] = []
     /// The number of items in `lines`.
     var count = 0
     /// Whether more data is already available.
-    var isBehind = false
+    var hasMore = false
     /// Whether this chunk ends the stream.
     var isLast = false
 }
@@ -57,24 +57,24 @@ struct StreamPiece {
 /// All open streams. No data is queued for them; each only tracks its position.
 final class Streams {
     /// The maximum number of streams. Further ones are rejected.
-    static let limit = 10_000
+    static let maxStreams = 10_000
     /// A stream is paused while this many bytes are queued for its client.
-    static let unsent = 64 << 10
+    static let maxUnsentBytes = 64 << 10
     /// The maximum time between writes to a stream.
-    static let silence = Instant.Span.milliseconds(9_500)
+    static let heartbeatInterval = Instant.TimeAmount.milliseconds(9_500)
     /// How long past its deadline a stream may continue in order to send its backlog.
-    static let overtime = Instant.Span.seconds(10)
+    static let drainTimeout = Instant.TimeAmount.seconds(10)
     /// The delay before a blocked stream is tried again.
-    static let pause = Instant.Span.milliseconds(50)
+    static let retryDelay = Instant.TimeAmount.milliseconds(50)
 
     private struct Stream {
         let source: any StreamSource
         let format: WatchFormat
         /// The number of items that may still be sent.
-        var left: Int
+        var remaining: Int
         let until: Instant
         /// The time of the last write.
-        var told: Instant
+        var lastWrite: Instant
         /// The time of the stream's current timer. Its other entries in the heap are stale.
         var due: Instant
     }
@@ -85,23 +85,23 @@ final class Streams {
         var lines: [UInt8]
         var isOver: Bool
         /// Follows the lines if the stream is over.
-        var farewell: [UInt8] = []
+        var trailer: [UInt8] = []
     }
 
     private var streams: [RequestHandle: Stream] = [:]
     private var byTopic: [StreamTopic: Set<RequestHandle>] = [:]
-    private var stirred: Set<StreamTopic> = []
-    private var agenda = Agenda<RequestHandle>()
+    private var wokenTopics: Set<StreamTopic> = []
+    private var timers = TimerHeap<RequestHandle>()
     /// How often a stream was skipped because its client was not reading, by topic kind.
-    private(set) var passedOver: [StreamTopic.Kind: UInt64] = [:]
+    private(set) var skipCounts: [StreamTopic.Kind: UInt64] = [:]
 
-    var isFull: Bool { streams.count >= Self.limit }
+    var isFull: Bool { streams.count >= Self.maxStreams }
     var count: Int { streams.count }
     /// The number of timer entries, including stale ones.
-    var entryCount: Int { agenda.count }
+    var entryCount: Int { timers.count }
 
     /// When the next stream is due; ``Instant/zero`` means now.
-    var deadline: Instant { stirred.isEmpty ? agenda.first?.at ?? .never : .zero }
+    var deadline: Instant { wokenTopics.isEmpty ? timers.first?.at ?? .never : .zero }
 
     /// Returns the number of streams of this kind.
     func count(of kind: StreamTopic.Kind) -> Int {
@@ -122,13 +122,13 @@ final class Streams {
     /// Adds a stream, which is due immediately.
     func add(
         _ handle: RequestHandle, _ source: any StreamSource, format: WatchFormat = .lines,
-        most: Int? = nil, wait: Instant.Span? = nil, at now: Instant
+        limit: Int? = nil, wait: Instant.TimeAmount? = nil, at now: Instant
     ) {
         streams[handle] = Stream(
-            source: source, format: format, left: most ?? .max, until: wait.map { now + $0 } ?? .never,
-            told: now, due: now)
+            source: source, format: format, remaining: limit ?? .max, until: wait.map { now + $0 } ?? .never,
+            lastWrite: now, due: now)
         byTopic[source.topic, default: []].insert(handle)
-        agenda.insert(handle, at: now)
+        timers.insert(handle, at: now)
     }
 
     /// Removes a stream that has ended or lost its connection.
@@ -138,66 +138,70 @@ final class Streams {
         }
         byTopic[topic]?.remove(handle)
         if byTopic[topic]?.isEmpty == true { byTopic[topic] = nil }
-        if streams.isEmpty { agenda = Agenda() }
+        if streams.isEmpty { timers = TimerHeap() }
     }
 
     /// Wakes the streams of a topic.
-    func stir(_ topic: StreamTopic) {
-        if !byTopic.isEmpty, byTopic[topic] != nil { stirred.insert(topic) }
+    func wake(_ topic: StreamTopic) {
+        if !byTopic.isEmpty, byTopic[topic] != nil { wokenTopics.insert(topic) }
     }
 
     /// Wakes all streams.
-    func stirAll() { stirred.formUnion(byTopic.keys) }
+    func wakeAll() { wokenTopics.formUnion(byTopic.keys) }
 
     /// Removes and returns the streams that are due.
     func takeDue(at now: Instant) -> Set<RequestHandle> {
         var due: Set<RequestHandle> = []
-        for topic in stirred { due.formUnion(byTopic[topic] ?? []) }
-        stirred.removeAll(keepingCapacity: true)
-        while let first = agenda.first, first.at <= now || streams[first.id]?.due != first.at {
-            agenda.removeFirst()
+        for topic in wokenTopics { due.formUnion(byTopic[topic] ?? []) }
+        wokenTopics.removeAll(keepingCapacity: true)
+        while let first = timers.first, first.at <= now || streams[first.id]?.due != first.at {
+            timers.removeFirst()
             if streams[first.id]?.due == first.at { due.insert(first.id) }
         }
         return due
     }
 
     /// Returns the data to write to a stream now; nil if there is none or the connection can't accept it.
-    func step(_ handle: RequestHandle, canTake: Bool, isStopping: Bool, at now: Instant) -> Step? {
-        guard canTake || isStopping else {
-            if let kind = streams[handle]?.source.topic.kind { passedOver[kind, default: 0] += 1 }
-            schedule(handle, at: now + Self.pause)
+    func step(_ handle: RequestHandle, isWritable: Bool, isStopping: Bool, at now: Instant) -> Step? {
+        guard isWritable || isStopping else {
+            if let kind = streams[handle]?.source.topic.kind { skipCounts[kind, default: 0] += 1 }
+            schedule(handle, at: now + Self.retryDelay)
             return nil
         }
-        let piece = streams[handle].map { $0.source.next(most: $0.left) }
+        let chunk = streams[handle].map { $0.source.next(limit: $0.remaining) }
         // The source may have closed the connection of a dead client.
-        guard var stream = streams[handle], let piece else { return nil }
-        stream.left -= piece.count
-        var step = Step(source: stream.source, lines: piece.lines, isOver: piece.isLast || stream.left <= 0)
+        guard var stream = streams[handle], let chunk else { return nil }
+        stream.remaining -= chunk.count
+        var step = Step(
+            source: stream.source, lines: chunk.lines, isOver: chunk.isLast || stream.remaining <= 0)
         // Send the backlog before ending a stream at its deadline.
-        let hasTime = piece.isBehind && now < stream.until + Self.overtime
+        let hasTime = chunk.hasMore && now < stream.until + Self.drainTimeout
         if !step.isOver, isStopping || stream.until <= now && !hasTime {
             step.isOver = true
-            step.farewell = stream.source.farewell(isStopping: isStopping)
+            step.trailer = stream.source.trailer(isStopping: isStopping)
         }
         guard !step.isOver else {
             remove(handle)
             return step
         }
-        if step.lines.isEmpty, stream.told + Self.silence <= now { step.lines = stream.source.signOfLife() }
-        if !step.lines.isEmpty { stream.told = now }
+        if step.lines.isEmpty, stream.lastWrite + Self.heartbeatInterval <= now {
+            step.lines = stream.source.heartbeat()
+        }
+        if !step.lines.isEmpty { stream.lastWrite = now }
         streams[handle] = stream
         schedule(
             handle,
-            at: piece.isBehind ? now + .milliseconds(1) : min(stream.until, stream.told + Self.silence))
+            at: chunk.hasMore
+                ? now + .milliseconds(1) : min(stream.until, stream.lastWrite + Self.heartbeatInterval))
         return step.lines.isEmpty ? nil : step
     }
 
     private func schedule(_ handle: RequestHandle, at instant: Instant) {
         guard let due = streams[handle]?.due, due != instant else { return }
         streams[handle]?.due = instant
-        agenda.insert(handle, at: instant)
-        guard agenda.count > 2 * streams.count + 64 else { return }
-        agenda = Agenda()
-        for (handle, stream) in streams { agenda.insert(handle, at: stream.due) }
+        timers.insert(handle, at: instant)
+        guard timers.count > 2 * streams.count + 64 else { return }
+        timers = TimerHeap()
+        for (handle, stream) in streams { timers.insert(handle, at: stream.due) }
     }
 }

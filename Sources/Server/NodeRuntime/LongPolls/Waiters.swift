@@ -19,7 +19,7 @@ struct Waiter {
         /// A message in an inbox.
         case message(LocalPlan)
         /// A global snapshot. The ID is nil until it has started.
-        case snapshot(LocalPlan, CutID?)
+        case snapshot(LocalPlan, GlobalSnapshotID?)
         /// The delivery outcome of a message that this node sent.
         case delivery(MessagePlan, RequestID)
         /// A backup that includes this log entry.
@@ -28,9 +28,9 @@ struct Waiter {
         case transfer(TransferPlan, from: String, term: Term)
         /// The completion of an applied request that is queued for a lock or at a barrier: the client's own,
         /// or the original with the same idempotency key.
-        case end(of: RequestID, WritePlan, isRepeat: Bool)
+        case completion(of: RequestID, WritePlan, isRepeat: Bool)
         /// A retry: the request had an empty result, and a change of this row may give it one.
-        case turn(at: RowKey, WritePlan)
+        case retry(at: RowKey, WritePlan)
     }
 
     var handle: RequestHandle
@@ -44,7 +44,7 @@ final class Waiters {
     static let limit = 20_000
 
     /// The event that wakes a waiter.
-    enum Sign: Hashable {
+    enum Trigger: Hashable {
         case key([UInt8])
         case range(KeyRange)
         /// A change of a task, a job or a group that is polled.
@@ -55,40 +55,40 @@ final class Waiters {
         case delivery(RequestID)
         case transition
         /// ``Waiters/needsRecheck``, or any change. Used only for the few administrative requests.
-        case stir
-        case end(RequestID)
+        case recheck
+        case completion(RequestID)
         case row(RowKey)
     }
 
     private var byID: [UInt64: Waiter] = [:]
     private var byHandle: [RequestHandle: UInt64] = [:]
-    private var bySign: [Sign: [UInt64]] = [:]
+    private var byTrigger: [Trigger: [UInt64]] = [:]
     /// The ranges among the keys of `byTrigger`.
     private var ranges = IntervalTree()
     private var lowestAwaitedRevision: Revision?
     /// Waiters that were woken since the last turn.
     private var woken: [UInt64] = []
     /// The waiters' deadlines. An entry is stale if its waiter is gone.
-    private var ends = Agenda<UInt64>()
+    private var deadlines = TimerHeap<UInt64>()
     private var lastID: UInt64 = 0
     /// The revision up to which the key waiters have been checked.
-    private var settledRevision = Revision.zero
+    private var checkedRevision = Revision.zero
     /// The applied term at that time. A new leader's first entry changes it, and not the revision.
-    private var settledTerm = Term.zero
+    private var checkedTerm = Term.zero
     private var endsAll = false
     /// The deadlines of the requests whose retry is in flight.
-    private var trying: [RequestHandle: Instant] = [:]
+    private var retrying: [RequestHandle: Instant] = [:]
     /// The rows whose last retry was rejected, and when to retry next.
     private var postponed: [RowKey: Instant] = [:]
 
     /// Set after an event that a snapshot, a backup or a leadership transfer may be waiting for.
-    var isStirred = false
+    var needsRecheck = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
     var count: Int { byID.count }
     /// When the next waiter times out or the next postponed retry is due.
     var deadline: Instant {
-        woken.isEmpty ? min(ends.first?.at ?? .never, postponed.values.min() ?? .never) : .zero
+        woken.isEmpty ? min(deadlines.first?.at ?? .never, postponed.values.min() ?? .never) : .zero
     }
     /// All waiters, oldest first.
     var all: [Waiter] { byID.keys.sorted().compactMap { byID[$0] } }
@@ -97,19 +97,21 @@ final class Waiters {
         lastID += 1
         byID[lastID] = waiter
         byHandle[waiter.handle] = lastID
-        for sign in Self.signs(of: waiter.cause) {
-            if case .range(let range) = sign, bySign[sign] == nil { ranges.insert(range) }
-            bySign[sign, default: []].append(lastID)
+        for trigger in Self.triggers(of: waiter.cause) {
+            if case .range(let range) = trigger, byTrigger[trigger] == nil { ranges.insert(range) }
+            byTrigger[trigger, default: []].append(lastID)
         }
         if case .revision(let wanted, _) = waiter.cause {
             lowestAwaitedRevision = min(wanted, lowestAwaitedRevision ?? wanted)
         }
         guard waiter.deadline < .never else { return }
-        ends.insert(lastID, at: waiter.deadline)
+        deadlines.insert(lastID, at: waiter.deadline)
         // Each reinsertion leaves a stale entry, so rebuild the heap when they dominate.
-        if ends.count > 64 + 2 * byID.count {
-            ends = Agenda()
-            for (id, waiter) in byID where waiter.deadline < .never { ends.insert(id, at: waiter.deadline) }
+        if deadlines.count > 64 + 2 * byID.count {
+            deadlines = TimerHeap()
+            for (id, waiter) in byID where waiter.deadline < .never {
+                deadlines.insert(id, at: waiter.deadline)
+            }
         }
     }
 
@@ -118,65 +120,65 @@ final class Waiters {
     }
 
     /// Whether any request waits for this event.
-    func has(_ sign: Sign) -> Bool { bySign[sign] != nil }
+    func has(_ trigger: Trigger) -> Bool { byTrigger[trigger] != nil }
 
     /// Marks the requests that wait for this event to be checked at the end of the turn.
-    func wake(_ sign: Sign) {
-        guard !byID.isEmpty, let ids = removeList(sign) else { return }
+    func wake(_ trigger: Trigger) {
+        guard !byID.isEmpty, let ids = removeList(trigger) else { return }
         woken += ids
     }
 
     /// Wakes every long poll, because changes were missed.
     func wakeAll() {
-        for sign in Array(bySign.keys) {
-            switch sign {
-            case .end, .row: break
-            default: wake(sign)
+        for trigger in Array(byTrigger.keys) {
+            switch trigger {
+            case .completion, .row: break
+            default: wake(trigger)
             }
         }
     }
 
-    private static func signs(of cause: Waiter.Cause) -> [Sign] {
+    private static func triggers(of cause: Waiter.Cause) -> [Trigger] {
         switch cause {
         case .change(let plan):
             switch plan.target {
             case .key(let query): return [.key(query.key)]
             case .range(let query): return [.range(query.range)]
-            default: return [plan.awaitedRow.map { .polled($0) } ?? .stir]
+            default: return [plan.awaitedRow.map { .polled($0) } ?? .recheck]
             }
         case .message(let plan):
-            guard case .inbox(let query) = plan.view else { return [.stir] }
+            guard case .inbox(let query) = plan.view else { return [.recheck] }
             return [.inbox(query.participant)]
-        case .turn(let row, let plan):
+        case .retry(let row, let plan):
             // A claim of several kinds waits in the lane of each, not in the lane for all kinds.
             return row == RowKey(.taskLane) ? plan.awaitedRows.map { .row($0) } : [.row(row)]
-        case .end(let request, _, _): return [.end(request)]
+        case .completion(let request, _, _): return [.completion(request)]
         case .revision: return [.revision]
         case .transition: return [.transition]
         case .delivery(_, let id): return [.delivery(id)]
-        case .snapshot, .backup, .transfer: return [.stir]
+        case .snapshot, .backup, .transfer: return [.recheck]
         }
     }
 
-    @discardableResult private func removeList(_ sign: Sign) -> [UInt64]? {
-        guard let ids = bySign.removeValue(forKey: sign) else { return nil }
-        if case .range(let range) = sign { ranges.remove(range) }
+    @discardableResult private func removeList(_ trigger: Trigger) -> [UInt64]? {
+        guard let ids = byTrigger.removeValue(forKey: trigger) else { return nil }
+        if case .range(let range) = trigger { ranges.remove(range) }
         return ids
     }
 
     private func take(_ id: UInt64) -> Waiter? {
         guard let waiter = byID.removeValue(forKey: id) else { return nil }
         byHandle[waiter.handle] = nil
-        for sign in Self.signs(of: waiter.cause) {
-            guard let place = bySign[sign].flatMap({ Self.place(of: id, in: $0) }) else { continue }
-            bySign[sign]?.remove(at: place)
-            if bySign[sign]?.isEmpty == true { removeList(sign) }
+        for trigger in Self.triggers(of: waiter.cause) {
+            guard let index = byTrigger[trigger].flatMap({ Self.index(of: id, in: $0) }) else { continue }
+            byTrigger[trigger]?.remove(at: index)
+            if byTrigger[trigger]?.isEmpty == true { removeList(trigger) }
         }
         return waiter
     }
 
     /// Binary search: the IDs are in ascending order.
-    private static func place(of id: UInt64, in ids: [UInt64]) -> Int? {
+    private static func index(of id: UInt64, in ids: [UInt64]) -> Int? {
         var (low, high) = (0, ids.count)
         while low < high {
             let middle = (low + high) / 2
@@ -195,28 +197,28 @@ final class Waiters {
     /// changes since the last call.
     func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
         // Changes can't be scanned until they are in the history.
-        let revision = keyspace.isHistoryComplete ? keyspace.revision : settledRevision
+        let revision = keyspace.isHistoryComplete ? keyspace.revision : checkedRevision
         defer {
-            settledRevision = revision
-            settledTerm = keyspace.appliedTerm
-            isStirred = false
-            while let end = ends.first, byID[end.id] == nil { ends.removeFirst() }
+            checkedRevision = revision
+            checkedTerm = keyspace.appliedTerm
+            needsRecheck = false
+            while let end = deadlines.first, byID[end.id] == nil { deadlines.removeFirst() }
         }
         guard !byID.isEmpty else {
             if !woken.isEmpty { woken = [] }
             return []
         }
-        if revision != settledRevision {
+        if revision != checkedRevision {
             wakeForChanges(in: keyspace)
-            isStirred = true
+            needsRecheck = true
         }
         if let wanted = lowestAwaitedRevision, wanted <= keyspace.revision {
             lowestAwaitedRevision = nil
             wake(.revision)
         }
-        if isStirred || keyspace.appliedTerm != settledTerm { wake(.stir) }
-        while let end = ends.first, end.at <= now {
-            ends.removeFirst()
+        if needsRecheck || keyspace.appliedTerm != checkedTerm { wake(.recheck) }
+        while let end = deadlines.first, end.at <= now {
+            deadlines.removeFirst()
             woken.append(end.id)
         }
         if endsAll { woken = Array(byID.keys) }
@@ -226,7 +228,7 @@ final class Waiters {
         return ids.compactMap { id in
             guard var waiter = take(id) else { return nil }
             if case .change(var plan) = waiter.cause {
-                plan.markUnchanged(through: settledRevision)
+                plan.markUnchanged(through: checkedRevision)
                 waiter.cause = .change(plan)
             }
             return (waiter, isOver: endsAll || waiter.deadline <= now)
@@ -236,7 +238,7 @@ final class Waiters {
     /// Wakes the long polls of the keys that have changed since the last turn, and of the ranges that contain
     /// them.
     private func wakeForChanges(in keyspace: Keyspace) {
-        let complete = keyspace.changes(since: settledRevision) { change in
+        let complete = keyspace.changes(since: checkedRevision) { change in
             let key = change.key
             wake(.key(key))
             var hits: [KeyRange] = []
@@ -253,13 +255,13 @@ final class Waiters {
 extension Waiters {
     /// The queued requests that have waiters, in a deterministic order.
     var requests: [RequestID] {
-        bySign.keys.compactMap { if case .end(let request) = $0 { request } else { nil } }
+        byTrigger.keys.compactMap { if case .completion(let request) = $0 { request } else { nil } }
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
     }
 
     /// Removes and returns all waiters for a request's completion.
     func take(endOf request: RequestID) -> [Waiter] {
-        (bySign.removeValue(forKey: .end(request)) ?? []).compactMap { take($0) }
+        (byTrigger.removeValue(forKey: .completion(request)) ?? []).compactMap { take($0) }
     }
 }
 
@@ -268,35 +270,35 @@ extension Waiters {
 extension Waiters {
     /// The rows for which requests wait to be retried, in a deterministic order.
     var rows: [RowKey] {
-        bySign.keys.compactMap { if case .row(let row) = $0 { row } else { nil } }
+        byTrigger.keys.compactMap { if case .row(let row) = $0 { row } else { nil } }
             .sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
     }
 
     /// Returns the deadline of a request that started at `start` and has just had an empty result.
-    func waitEnd(of handle: RequestHandle, _ plan: RepeatPlan, since start: Instant) -> Instant {
-        trying.removeValue(forKey: handle) ?? start + plan.wait
+    func waitDeadline(of handle: RequestHandle, _ plan: RetryPlan, since start: Instant) -> Instant {
+        retrying.removeValue(forKey: handle) ?? start + plan.wait
     }
 
     /// Ends the request on this connection, and returns whether it was a retry.
-    @discardableResult func finishTry(_ handle: RequestHandle) -> Bool {
-        !trying.isEmpty && trying.removeValue(forKey: handle) != nil
+    @discardableResult func finishRetry(_ handle: RequestHandle) -> Bool {
+        !retrying.isEmpty && retrying.removeValue(forKey: handle) != nil
     }
 
     /// Removes and returns, for a retry, the oldest waiter on a row whose plan satisfies the predicate.
     func takeOldest(
-        at row: RowKey, where suits: (WritePlan) -> Bool = { _ in true }
+        at row: RowKey, where isEligible: (WritePlan) -> Bool = { _ in true }
     ) -> (handle: RequestHandle, plan: WritePlan)? {
-        let id = bySign[.row(row)]?.first { id in
-            if case .turn(_, let plan)? = byID[id]?.cause { suits(plan) } else { false }
+        let id = byTrigger[.row(row)]?.first { id in
+            if case .retry(_, let plan)? = byID[id]?.cause { isEligible(plan) } else { false }
         }
-        guard let id, let waiter = take(id), case .turn(_, let plan) = waiter.cause else { return nil }
-        trying[waiter.handle] = waiter.deadline
+        guard let id, let waiter = take(id), case .retry(_, let plan) = waiter.cause else { return nil }
+        retrying[waiter.handle] = waiter.deadline
         return (waiter.handle, plan)
     }
 
     /// Postpones the next retry for a row until `instant`.
     func postpone(_ row: RowKey, to instant: Instant) {
-        if bySign[.row(row)] != nil { postponed[row] = instant }
+        if byTrigger[.row(row)] != nil { postponed[row] = instant }
     }
 
     /// Removes and returns the rows whose postponed retry is due, in a deterministic order.

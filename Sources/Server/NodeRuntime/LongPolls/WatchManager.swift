@@ -77,7 +77,7 @@ final class WatchManager: LoopComponent {
     /// Sends the watches their new events. They read from the history, so they wait until it is complete.
     private func sendDue() {
         guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
-        for token in table.asking() { reportUnsent(on: RequestHandle(rawValue: token)) }
+        for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
         table.step(core.node.replica.keyspace, at: now, wall: staleness.bookmarkTime, into: &effects)
         performEffects()
     }

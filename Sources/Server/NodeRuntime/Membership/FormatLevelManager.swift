@@ -27,7 +27,7 @@ struct MemberLevels {
     }
 
     /// Records the level from the first request of a peer's process. `text` is nil if it sent none.
-    mutating func note(_ text: String?, version: String? = nil, of index: Int) {
+    mutating func record(_ text: String?, version: String? = nil, of index: Int) {
         let level = text.flatMap { UInt16($0) }.map { FormatLevel($0) } ?? .first
         peers[index] = Release(level: level, version: version)
     }
@@ -36,7 +36,7 @@ struct MemberLevels {
 
     /// Reorders the entries after the links have changed. Each element is a link's previous index, if it had
     /// one.
-    mutating func move(_ indices: [Int?]) { peers = indices.map { $0.flatMap { peers[$0] } } }
+    mutating func reorder(_ indices: [Int?]) { peers = indices.map { $0.flatMap { peers[$0] } } }
 
     /// Forgets a peer's process, because the next one may run another release.
     mutating func forget(_ index: Int) { peers[index] = nil }
@@ -72,7 +72,7 @@ final class FormatLevelManager: LoopComponent {
         self.submitter = submitter
         self.persistedLevel = persistedLevel
         levels = MemberLevels(
-            own: environment.configuration.highestLevel, peers: environment.roster.peers.count)
+            own: environment.configuration.maxFormatLevel, peers: environment.memberList.peers.count)
         mayHaveUnprovenPeers = core.node.replica.raft.lastIndex > .zero
     }
 
@@ -82,10 +82,10 @@ final class FormatLevelManager: LoopComponent {
     }
 
     func recordPeer(level: String?, version: String?, at index: Int) {
-        levels.note(level, version: version, of: index)
+        levels.record(level, version: version, of: index)
     }
     func forgetPeer(at index: Int) { levels.forget(index) }
-    func reorderPeers(_ oldIndices: [Int?]) { levels.move(oldIndices) }
+    func reorderPeers(_ oldIndices: [Int?]) { levels.reorder(oldIndices) }
 
     /// Records that a peer runs a release without peer authentication.
     func recordLegacyPeer() { mayHaveUnprovenPeers = true }
@@ -94,7 +94,7 @@ final class FormatLevelManager: LoopComponent {
     /// reported a level.
     var blockingMembers: [String] {
         guard core.node.replica.keyspace.agreedLevel < .newest else { return [] }
-        let isOwn = configuration.highestLevel < .newest
+        let isOwn = configuration.maxFormatLevel < .newest
         let others = core.node.links.indices.filter { (levels[$0]?.level ?? .first) < .newest }
         return (isOwn ? [configuration.name] : []) + others.map { name(of: core.node.links[$0].id) }
     }
@@ -102,7 +102,7 @@ final class FormatLevelManager: LoopComponent {
     /// The level that this node, as leader, can propose now; nil if there is none.
     private var nextLevel: FormatLevel? {
         let agreed = core.node.replica.keyspace.agreedLevel
-        guard agreed < configuration.highestLevel, core.node.replica.raft.role == .leader,
+        guard agreed < configuration.maxFormatLevel, core.node.replica.raft.role == .leader,
             let common = levels.common, common > agreed
         else { return nil }
         return common
@@ -126,8 +126,8 @@ final class FormatLevelManager: LoopComponent {
     /// Records the level in the data directory. Earlier releases then refuse to open it, because they could
     /// misread it.
     private func persist(_ level: FormatLevel) {
-        do throws(DataFolderError) {
-            try DataFolder.raise(to: level, in: configuration.dataDirectory, on: PosixDisk())
+        do throws(DataDirectoryError) {
+            try DataDirectory.raiseLevel(to: level, in: configuration.dataDirectory, on: PosixDisk())
             persistedLevel = level
             report(.level(level))
         } catch {

@@ -10,7 +10,7 @@ final class MembershipChangeWaits: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let quorum: QuorumMonitor
     private let responder: Responder
     private let explainer: WriteExplainer
@@ -19,21 +19,21 @@ final class MembershipChangeWaits: LoopComponent {
         let request: MembershipRequest
         let plan: WritePlan
         let outcome: Outcome
-        let context: AnswerContext
+        let context: ResponseContext
         let deadline: Instant
     }
 
     /// The maximum number of waits. Further requests get their status immediately.
     private static let maxWaiting = 64
     /// Polling keeps this rare wait off the path of other writes.
-    private static let interval = Instant.Span.milliseconds(10)
+    private static let interval = Instant.TimeAmount.milliseconds(10)
 
     private var waiting: [Wait] = []
     private var nextCheck = Instant.never
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, quorum: QuorumMonitor, responder: Responder, explainer: WriteExplainer
+        inFlight: InFlightRequests, quorum: QuorumMonitor, responder: Responder, explainer: WriteExplainer
     ) {
         self.environment = environment
         self.core = core
@@ -57,7 +57,7 @@ final class MembershipChangeWaits: LoopComponent {
     ) -> Bool {
         guard let request = MembershipRequest(plan, outcome) else { return false }
         let hasCapacity = waiting.count < Self.maxWaiting
-        let deadline = hasCapacity ? (inFlight[handle]?.began ?? now) + request.wait : now
+        let deadline = hasCapacity ? (inFlight[handle]?.startedAt ?? now) + request.wait : now
         waiting.append(
             .init(
                 handle: handle, request: request, plan: plan, outcome: outcome,
@@ -70,14 +70,15 @@ final class MembershipChangeWaits: LoopComponent {
     private func check() {
         let progress = MembershipProgress(
             list: core.node.replica.keyspace.memberList, committed: core.node.replica.configuration,
-            latest: core.node.replica.raft.configuration, removedSelf: core.node.isRemoved ? roster.own : nil,
+            latest: core.node.replica.raft.configuration,
+            removedSelf: core.node.isRemoved ? memberList.localID : nil,
             unreachable: quorum.unreachableMembers)
         let waits = waiting
         waiting = []
         for wait in waits where transport.isWaiting(wait.handle) {
             var status = progress.status(of: wait.request.targets, version: wait.request.listVersion)
             if case .pending(let members, let reason) = status {
-                let addsVoter = wait.request.targets.contains { $0.part == .voter }
+                let addsVoter = wait.request.targets.contains { $0.role == .voter }
                 let isBlocked = addsVoter && !wait.request.waitsForAbsentVoters && progress.awaitsAbsentVoter
                 guard isBlocked || now >= wait.deadline || core.node.isRemoved || environment.isDraining
                 else {

@@ -20,27 +20,28 @@ import Wire
 final class MembershipManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
-    private let serverSecrets: ServerSecrets?
+    private let serverSecrets: TLSCredentials?
     private let responder: Responder
     private let submitter: CommandSubmitter
     private let formatLevels: FormatLevelManager
     private let peerAuth: PeerAuthenticator
     private let peerConnections: PeerConnections
-    private var resolver: AddressFinder
+    private var resolver: DNSResolver
     /// The earliest time to propose the initial member list again.
     private var nextBootstrap = Instant.zero
     /// The number of membership changes that the per-peer state reflects.
     private var appliedChanges: UInt64 = 0
     /// Removed members that have not been notified yet.
-    private var departed: [Roster.Member] = []
+    private var departed: [MemberList.Member] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams, peerChannel: any PeerChannel,
-        serverSecrets: ServerSecrets?, responder: Responder, submitter: CommandSubmitter,
+        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport,
+        peerChannel: any PeerChannel,
+        serverSecrets: TLSCredentials?, responder: Responder, submitter: CommandSubmitter,
         formatLevels: FormatLevelManager, peerAuth: PeerAuthenticator, peerConnections: PeerConnections,
-        resolver: AddressFinder
+        resolver: DNSResolver
     ) {
         self.environment = environment
         self.core = core
@@ -68,28 +69,31 @@ final class MembershipManager: LoopComponent {
     /// has just made contact.
     private func update(with newPeer: ClusterMember? = nil) {
         appliedChanges = core.node.memberChanges
-        let before = roster.peers
+        let before = memberList.peers
         // Keep linked peers that the state does not list yet, or no longer lists.
         var members = core.node.replica.members
         let isKnown = !members.isEmpty
-        let others = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) } + [newPeer]
+        let others =
+            memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) } + [newPeer]
         members += others.compactMap(\.self).filter { other in
-            let hasLink = core.node.linkPlace(other.id) != nil || (other.id == roster.own && !isKnown)
+            let hasLink = core.node.linkIndex(other.id) != nil || (other.id == memberList.localID && !isKnown)
             return hasLink && !members.contains { $0.id == other.id }
         }
         members.sort { $0.id < $1.id }
-        for member in environment.roster.follow(members) where member.id != roster.own { resolve(member) }
-        serverSecrets?.follow(roster)
+        for member in environment.memberList.update(members) where member.id != memberList.localID {
+            resolve(member)
+        }
+        serverSecrets?.updateMembers(memberList)
         responder.updateMemberNames()
         peerAuth.updatePeers()
-        let peers = roster.peers
+        let peers = memberList.peers
         guard peers.map(\.id) != before.map(\.id) else { return }
         let indices = peers.map { peer in before.firstIndex { $0.id == peer.id } }
         formatLevels.reorderPeers(indices)
         peerConnections.reorder(indices)
-        datagrams.follow(roster, at: now)
-        for old in before where roster.member(old.id) == nil {
-            resolver.forget(old.id)
+        datagrams.updatePeers(memberList, at: now)
+        for old in before where memberList.member(old.id) == nil {
+            resolver.stopResolving(old.id)
             departed.append(old)
             report(.member("\(old.name) is no longer a member of the cluster"))
         }
@@ -111,8 +115,8 @@ final class MembershipManager: LoopComponent {
     private func bootstrapMembers() {
         // Retry in a second if this fails.
         nextBootstrap = now + .seconds(1)
-        let members = roster.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
-        submitter.submitInternal(.act(AnyAction(FoundMembers { $0.members = members })))
+        let members = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
+        submitter.submitInternal(.act(AnyAction(BootstrapMembers { $0.members = members })))
     }
 
     /// Notifies the removed members, so that their clients need not wait for them to find out.
@@ -128,7 +132,7 @@ final class MembershipManager: LoopComponent {
     /// Accepts an unknown peer of this cluster; this node missed a membership change or lost its disk.
     /// Returns false if the peer was removed or sent no URL.
     func addUnknownPeer(_ peer: NodeID, at url: String?) -> Bool {
-        guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }), core.node.meet(peer) else {
+        guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }), core.node.acceptPeer(peer) else {
             return false
         }
         update(with: ClusterMember(id: peer, name: "\(peer)", url: url))
@@ -138,17 +142,19 @@ final class MembershipManager: LoopComponent {
     /// Called when a peer was unreachable or another node responded. Its name may now resolve to another
     /// address, or it may have moved.
     func relocate(_ peer: NodeID) {
-        resolver.lookAgain(for: peer)
-        if environment.roster.turn(peer, at: now) != nil, let member = roster.member(peer) { resolve(member) }
+        resolver.refresh(for: peer)
+        if environment.memberList.switchURL(peer, at: now) != nil, let member = memberList.member(peer) {
+            resolve(member)
+        }
     }
 
     /// Starts resolving a peer at its current URL.
-    private func resolve(_ peer: Roster.Member) {
+    private func resolve(_ peer: MemberList.Member) {
         // Drop the cached state of the old address, which would otherwise be used for the new one.
         _ = peerChannel.post(.forget(peer.id))
         peerAuth.updatePeers()
         do throws(SystemError) {
-            try resolver.seek(peer.id, at: peer.url)
+            try resolver.startResolving(peer.id, at: peer.url)
         } catch {
             report(.warning("can't start resolving \(peer.name) at \(peer.url): \(error)"))
         }

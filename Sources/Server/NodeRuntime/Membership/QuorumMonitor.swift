@@ -13,11 +13,13 @@ import Wire
 final class QuorumMonitor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let lagTracker: ReplicaLagTracker
 
-    init(environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams, lagTracker: ReplicaLagTracker)
-    {
+    init(
+        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport,
+        lagTracker: ReplicaLagTracker
+    ) {
         self.environment = environment
         self.core = core
         self.datagrams = datagrams
@@ -46,11 +48,11 @@ final class QuorumMonitor: EnvironmentAccess {
             return nil
         }
         var check = QuorumCheck(
-            configuration: core.node.replica.raft.configuration, own: roster.own,
+            configuration: core.node.replica.raft.configuration, localID: memberList.localID,
             unreachable: unreachableMembers)
         // Without a leader, only nodes that abstain report themselves as lagging.
-        if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([roster.own]) }
-        if core.missingVote != nil { check.abstaining.insert(roster.own) }
+        if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([memberList.localID]) }
+        if core.missingVote != nil { check.abstaining.insert(memberList.localID) }
         return check.failure { name(of: $0) }
     }
 
@@ -64,7 +66,7 @@ final class QuorumMonitor: EnvironmentAccess {
         let lastCurrent = core.node.replica.currentAsOf ?? environment.startedAt
         var unreachable: Set<NodeID> = []
         for link in core.node.links {
-            let silence = now - max(link.lastHeard ?? .zero, lastCurrent)
+            let silence = now - max(link.lastContact ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
             // A leaderless node is a follower only between its attempts to reach all peers.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
@@ -74,10 +76,10 @@ final class QuorumMonitor: EnvironmentAccess {
     }
 
     private func wasHeardRecently(_ peer: NodeID) -> Bool {
-        guard let index = core.node.linkPlace(peer), !core.node.links[index].isFailing,
-            let heard = core.node.links[index].lastHeard
+        guard let index = core.node.linkIndex(peer), !core.node.links[index].isFailing,
+            let lastHeard = core.node.links[index].lastContact
         else { return false }
-        return now - heard <= configuration.electionTimeout * 2
+        return now - lastHeard <= configuration.electionTimeout * 2
     }
 
     /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would
@@ -89,10 +91,10 @@ final class QuorumMonitor: EnvironmentAccess {
         // An invalid change is rejected when it is applied.
         guard (try? change.change(&list)) != nil else { return nil }
         let present = core.node.replica.raft.configuration.voters
-        let voters = list.staying.filter { $0.part == .voter }
+        let voters = list.active.filter { $0.role == .voter }
         // A new member gets its vote only after it has caught up.
         let failing = core.node.links.filter(\.isFailing).map(\.id)
-        let living = Set(datagrams.membership.living + [roster.own]).subtracting(failing)
+        let living = Set(datagrams.membership.liveMembers + [memberList.localID]).subtracting(failing)
         let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }
         guard Set(voters.map(\.id)) != Set(present), missing.count > (voters.count - 1) / 2 else {
             return nil

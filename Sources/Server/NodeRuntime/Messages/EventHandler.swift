@@ -10,14 +10,14 @@ import WatchProtocol
 final class EventHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let clocks: ClockService
     private let responder: Responder
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, datagrams: Datagrams, clocks: ClockService,
+        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport, clocks: ClockService,
         responder: Responder, permissions: PermissionChecker, streamer: StreamManager
     ) {
         self.environment = environment
@@ -31,50 +31,51 @@ final class EventHandler: EnvironmentAccess {
 
     func serve(_ plan: EventPlan, on handle: RequestHandle) {
         let layer = datagrams.events
-        switch plan.question {
+        switch plan.action {
         case .publish(let topic, let body, let ttl):
             clocks.tick()
             let stamp = clocks.stamp
             var outcome: EventOutcome
-            do throws(EventRefusal) {
-                let sealed = EventStamp.seal(stamp, before: body)
+            do throws(EventRejection) {
+                let sealed = EventStamp.encode(stamp, before: body)
                 outcome = .published(try layer.publish(topic: topic, sealed, ttl: ttl, at: now), stamp)
             } catch {
-                outcome = .refused(error)
+                outcome = .rejected(error)
             }
             responder.send(
                 handle,
                 responder.nativeAPI.render(event: plan, outcome: outcome, context: core.responseContext()))
         case .list(let query, let limit):
-            let start = layer.place(after: query.after)
+            let start = layer.position(after: query.after)
             let found = layer.events.stored(topic: query.topic, after: start.place, limit: limit)
             let views = found.compactMap { layer.view(of: $0) }
             responder.send(
                 handle,
                 responder.nativeAPI.render(
-                    events: views, of: plan, isWhole: start.isKnown, context: core.responseContext()))
+                    events: views, of: plan, isComplete: start.isKnown, context: core.responseContext()))
         case .show(let id):
-            let roster = roster
+            let memberList = memberList
             let event = layer.events.event(id).flatMap {
-                permissions.allows(Need(.read, .events, $0.topic), on: handle) ? $0 : nil
+                permissions.allows(RequiredPermission(.read, .events, $0.topic), on: handle) ? $0 : nil
             }
             responder.send(
                 handle,
                 responder.nativeAPI.render(
                     event: id, event.flatMap { layer.view(of: $0) },
-                    coverage: layer.events.coverage(of: id), of: plan, names: { roster.name(of: $0) },
-                    isOrigin: id.origin == roster.own, context: core.responseContext()))
+                    coverage: layer.events.coverage(of: id), of: plan, names: { memberList.name(of: $0) },
+                    isOrigin: id.origin == memberList.localID, context: core.responseContext()))
         case .follow(let query, let format, let limit, let wait):
             stream(query, format, plan, limit: limit, wait: wait, on: handle)
         }
     }
 
     private func stream(
-        _ query: EventQuery, _ format: WatchFormat, _ plan: EventPlan, limit: Int?, wait: Instant.Span?,
+        _ query: EventQuery, _ format: WatchFormat, _ plan: EventPlan, limit: Int?, wait: Instant.TimeAmount?,
         on handle: RequestHandle
     ) {
         let log = datagrams.events
-        let source = LogSource(log, query, after: log.place(after: query.after), format, responder.nativeAPI)
+        let source = LogSource(
+            log, query, after: log.position(after: query.after), format, responder.nativeAPI)
         streamer.begin(
             source, responder.nativeAPI.eventStream(format, of: plan, context: core.responseContext()),
             limit: limit, wait: wait,

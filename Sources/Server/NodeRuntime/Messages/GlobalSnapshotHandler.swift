@@ -14,13 +14,13 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let waiters: Waiters
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let responder: Responder
     private let snapshotRecorder: GlobalSnapshotRecorder
     private let nodeStatus: () -> NodeStatus
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, datagrams: Datagrams,
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, datagrams: DatagramTransport,
         responder: Responder, snapshotRecorder: GlobalSnapshotRecorder, nodeStatus: @escaping () -> NodeStatus
     ) {
         self.environment = environment
@@ -33,30 +33,30 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
     }
 
     /// Responds with a completed snapshot, or starts one if this node has none in progress.
-    func resume(_ plan: LocalPlan, _ begun: CutID?, _ waiter: Waiter, isOver: Bool) {
+    func resume(_ plan: LocalPlan, _ begun: GlobalSnapshotID?, _ waiter: Waiter, isOver: Bool) {
         var id = begun
         if id == nil, !isOver {
             // A node that was wrongly declared dead refutes that within seconds, so wait for it until then.
             let members = datagrams.membership.view(at: now).members
             let absent = members.filter { $0.state > .suspect && now - $0.since > .seconds(5) }.map(\.id)
-            id = datagrams.links.beginCut(without: Set(absent), at: now)
+            id = datagrams.links.beginSnapshot(without: Set(absent), at: now)
             snapshotRecorder.recordPending()
         }
-        guard isOver || id.map({ datagrams.links.cuts.isComplete($0) }) == true else {
+        guard isOver || id.map({ datagrams.links.snapshots.isComplete($0) }) == true else {
             var waiter = waiter
             waiter.cause = .snapshot(plan, id)
             return waiters.insert(waiter)
         }
-        guard let id, let record = datagrams.links.endCut(id, at: now) else {
+        guard let id, let record = datagrams.links.endSnapshot(id, at: now) else {
             return responder.reject(
                 waiter.handle, .overloaded, plan.traits,
                 detail: "timed out waiting for other snapshots to finish")
         }
         // Another client may wait for its turn.
-        waiters.isStirred = true
+        waiters.needsRecheck = true
         var status = nodeStatus()
         let registered = record.missing.isEmpty ? [] : core.node.replica.keyspace.participants(limit: .max)
-        status.snapshot = GlobalSnapshot(record, roster, registered, at: wall)
+        status.snapshot = GlobalSnapshot(record, memberList, registered, at: wall)
         responder.send(
             waiter.handle,
             responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))

@@ -22,7 +22,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
     private let core: ReplicaCore
     private let waiters: Waiters
     private let inboxes: Inboxes
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let clocks: ClockService
     private let directory: ParticipantDirectory
     /// The logged messages reported to the global snapshots in progress; nil if there are none.
@@ -30,7 +30,7 @@ final class GlobalSnapshotRecorder: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes,
-        datagrams: Datagrams, clocks: ClockService, directory: ParticipantDirectory
+        datagrams: DatagramTransport, clocks: ClockService, directory: ParticipantDirectory
     ) {
         self.environment = environment
         self.core = core
@@ -48,9 +48,9 @@ final class GlobalSnapshotRecorder: LoopComponent {
     /// Records this node's state for the snapshots that wait for it. Must be called after any input that may
     /// announce a snapshot, before any other processing.
     func recordPending() {
-        if datagrams.links.hasCompleteCut {
-            datagrams.links.hasCompleteCut = false
-            waiters.isStirred = true
+        if datagrams.links.hasCompletedSnapshot {
+            datagrams.links.hasCompletedSnapshot = false
+            waiters.needsRecheck = true
         }
         guard !datagrams.links.unrecorded.isEmpty else { return }
         if loggedProgress == nil {
@@ -61,26 +61,27 @@ final class GlobalSnapshotRecorder: LoopComponent {
             let pieces = pieces(for: id)
             datagrams.links.record(id, pieces, at: core.node.replica.keyspace.appliedIndex)
         }
-        if datagrams.links.hasCompleteCut { waiters.isStirred = true }
+        if datagrams.links.hasCompletedSnapshot { waiters.needsRecheck = true }
     }
 
     /// Returns the published states and pending messages of this node and its participants; nil if they are
     /// too large.
-    private func pieces(for id: CutID) -> [[UInt8]]? {
-        var pieces = CutPieces(most: datagrams.links.cuts.options.mostBytes)
+    private func pieces(for id: GlobalSnapshotID) -> [[UInt8]]? {
+        var pieces = GlobalSnapshotChunker(maxBytes: datagrams.links.snapshots.options.maxBytes)
         let own = configuration.name
         let (role, term) = (core.node.replica.raft.role, core.node.replica.raft.term)
         let part = #"{"role":"\#(role)","term":\#(term),"revision":\#(core.node.replica.keyspace.revision)}"#
         let visible = inboxes.state(of: own)?.json ?? Array(part.utf8)
         // Include the current clocks, so that a client can verify that the snapshot is consistent.
-        let state = ParticipantState(json: visible, time: wall, stamp: roster.told(clocks.stamp))
+        let state = ParticipantState(json: visible, time: wall, stamp: memberList.peerStamp(clocks.stamp))
         pieces.add(.process(own, state))
         let names = directory.localNames
         for name in names where name != own { pieces.add(.process(name, inboxes.state(of: name))) }
         for name in names {
-            let removal = inboxes.taking(from: name)
+            let removal = inboxes.pendingRemovals(from: name)
             let logged = core.node.replica.keyspace.loggedMessages(in: name, limit: .max) { message in
-                !removal.contains(message.number) && !LoggedContext(message.context).letter.cuts.contains(id)
+                !removal.contains(message.number)
+                    && !LoggedContext(message.context).marker.snapshots.contains(id)
             }
             pieces.add(inboxes[name], logged, name)
         }
@@ -104,14 +105,14 @@ final class GlobalSnapshotRecorder: LoopComponent {
         guard let newest = messages.last else { return }
         progress.last[inbox] = newest.number
         loggedProgress = progress
-        datagrams.links.noteForCuts(messages, to: inbox)
+        datagrams.links.recordForSnapshots(messages, to: inbox)
     }
 
     /// Called when all committed entries have been applied, which snapshots may be waiting for.
     private func recordAppliedIndex() {
         guard loggedProgress != nil else { return }
-        datagrams.links.reach(core.node.replica.keyspace.appliedIndex)
-        if datagrams.links.hasCompleteCut { waiters.isStirred = true }
-        if datagrams.links.cuts.isIdle { loggedProgress = nil }
+        datagrams.links.recordApplied(core.node.replica.keyspace.appliedIndex)
+        if datagrams.links.hasCompletedSnapshot { waiters.needsRecheck = true }
+        if datagrams.links.snapshots.isIdle { loggedProgress = nil }
     }
 }

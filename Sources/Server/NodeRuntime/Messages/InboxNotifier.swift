@@ -21,15 +21,15 @@ final class InboxNotifier: EnvironmentAccess {
     }
 
     func wakeDeliveryWaiters() {
-        guard !outbox.moved.isEmpty else { return }
-        for id in outbox.moved { waiters.wake(.delivery(id)) }
-        outbox.moved = []
+        guard !outbox.changed.isEmpty else { return }
+        for id in outbox.changed { waiters.wake(.delivery(id)) }
+        outbox.changed = []
     }
 
     /// Wakes the streams and long polls of the inboxes that have changed.
     func wakeInboxReaders() {
-        for name in inboxes.takeStirred() {
-            streams.stir(.inbox(name))
+        for name in inboxes.takeChanged() {
+            streams.wake(.inbox(name))
             waiters.wake(.inbox(name))
             waiters.wake(.inbox("node:" + name))
         }

@@ -7,7 +7,7 @@ import Replication
 import Store
 
 /// A reader's position in an inbox.
-struct InboxPlace {
+struct InboxCursor {
     /// The number of the last logged message.
     var number: UInt64 = 0
     /// The sequence number of the last in-memory message.
@@ -15,9 +15,9 @@ struct InboxPlace {
 }
 
 /// Messages that are about to be delivered.
-struct NextMessages {
+struct InboxBatch {
     var logged: [LoggedMessage] = []
-    var others: [Inbox.Message] = []
+    var inMemory: [Inbox.Message] = []
     /// All of them, in their API representation.
     var items: [NodeStatus.InboxItem] = []
 }
@@ -28,7 +28,7 @@ final class InboxReader: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let inboxes: Inboxes
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let clocks: ClockService
     private let submitter: CommandSubmitter
     private let directory: ParticipantDirectory
@@ -36,7 +36,7 @@ final class InboxReader: EnvironmentAccess {
     private let receiver: MessageReceiver
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, inboxes: Inboxes, datagrams: Datagrams,
+        environment: NodeEnvironment, core: ReplicaCore, inboxes: Inboxes, datagrams: DatagramTransport,
         clocks: ClockService, submitter: CommandSubmitter, directory: ParticipantDirectory,
         snapshotRecorder: GlobalSnapshotRecorder, receiver: MessageReceiver
     ) {
@@ -57,44 +57,45 @@ final class InboxReader: EnvironmentAccess {
         let name = directory.inboxName(query.participant)
         return !inboxes[name].first(1, channel: query.channel).isEmpty
             || !loggedMessages(in: name, query, limit: 1).isEmpty
-            || directory.home(of: query.participant) != roster.own
+            || directory.home(of: query.participant) != memberList.localID
     }
 
     func fill(_ status: inout NodeStatus, _ query: InboxQuery) {
         let name = directory.inboxName(query.participant)
         let next = next(in: name, query, limit: query.max)
         status.inboxItems = next.items
-        if query.takes { remove(next, from: name) }
+        if query.consumes { remove(next, from: name) }
         status.inboxDepth = depth(of: name)
     }
 
     /// Returns the next matching messages of an inbox for delivery, logged ones first.
     func next(
-        in name: String, _ query: InboxQuery, after last: InboxPlace = InboxPlace(), limit: Int
-    ) -> NextMessages {
+        in name: String, _ query: InboxQuery, after last: InboxCursor = InboxCursor(), limit: Int
+    ) -> InboxBatch {
         snapshotRecorder.recordLogged(in: name)
-        var next = NextMessages()
+        var next = InboxBatch()
         next.logged = loggedMessages(in: name, query, after: last.number, limit: limit)
         observeSenders(next.logged)
-        next.others = inboxes[name].first(
+        next.inMemory = inboxes[name].first(
             limit - next.logged.count, channel: query.channel, after: last.order)
-        next.items = next.logged.map { .init(Spoken($0, to: name), at: $0.sentAt, order: $0.number) }
-        next.items += next.others.map { message in
-            var item = NodeStatus.InboxItem(Spoken(message.note, message.stamp), at: message.arrived)
+        next.items = next.logged.map { .init(StampedMessage($0, to: name), at: $0.sentAt, order: $0.number) }
+        next.items += next.inMemory.map { message in
+            var item = NodeStatus.InboxItem(
+                StampedMessage(message.content, message.stamp), at: message.arrived)
             item.isDuplicate = message.isDuplicate
             return item
         }
-        let ids = next.logged.map(\.id) + next.others.map(\.note.id)
-        for (index, count) in inboxes.show(ids, of: name, takes: query.takes).enumerated() {
+        let ids = next.logged.map(\.id) + next.inMemory.map(\.content.id)
+        for (index, count) in inboxes.recordAttempts(ids, of: name, consumes: query.consumes).enumerated() {
             next.items[index].attempt = count
         }
         return next
     }
 
     /// Consumes the messages that were delivered.
-    func remove(_ visible: NextMessages, from name: String) {
-        if !visible.others.isEmpty {
-            receiver.settle(inboxes.change(name) { $0.remove(visible.others) }, in: name, .taken)
+    func remove(_ visible: InboxBatch, from name: String) {
+        if !visible.inMemory.isEmpty {
+            receiver.settle(inboxes.modify(name) { $0.remove(visible.inMemory) }, in: name, .removing)
         }
         if !visible.logged.isEmpty { removeLogged(visible.logged.map(\.number), from: name, for: nil) }
     }
@@ -102,15 +103,15 @@ final class InboxReader: EnvironmentAccess {
     /// Returns the number of messages in an inbox.
     func depth(of name: String) -> Int {
         inboxes[name].messages.count + core.node.replica.keyspace.loggedCount(in: name)
-            - inboxes.taking(from: name).count
+            - inboxes.pendingRemovals(from: name).count
     }
 
     /// Consumes one message, or all messages up to it, and returns their number.
     func acknowledge(_ id: String, of participant: String, andAllBefore: Bool) -> Int {
         let name = directory.inboxName(participant)
         guard let order = inboxes[name].order(of: id) else { return 0 }
-        let taken = inboxes.change(name) { $0.remove(upTo: order, alone: !andAllBefore) }
-        receiver.settle(taken, in: name, .taken)
+        let taken = inboxes.modify(name) { $0.remove(upTo: order, alone: !andAllBefore) }
+        receiver.settle(taken, in: name, .removing)
         return taken.count
     }
 
@@ -118,7 +119,7 @@ final class InboxReader: EnvironmentAccess {
     private func loggedMessages(
         in name: String, _ query: InboxQuery, after last: UInt64 = 0, limit: Int
     ) -> [LoggedMessage] {
-        let removal = inboxes.taking(from: name)
+        let removal = inboxes.pendingRemovals(from: name)
         guard core.node.replica.keyspace.loggedCount(in: name) > removal.count else { return [] }
         return core.node.replica.keyspace.loggedMessages(in: name, after: last, limit: limit) { message in
             !removal.contains(message.number) && (query.channel ?? message.channel) == message.channel
@@ -132,8 +133,10 @@ final class InboxReader: EnvironmentAccess {
             let context = LoggedContext(message.context)
             // A clock that is too far ahead is reported when it arrives over a link.
             try? clocks.observe(context.stamp)
-            let age = Instant.Span.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
-            if age < datagrams.links.cuts.options.patience { datagrams.links.take(context.letter, at: now) }
+            let age = Instant.TimeAmount.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
+            if age < datagrams.links.snapshots.options.timeout {
+                datagrams.links.observe(context.marker, at: now)
+            }
         }
         snapshotRecorder.recordPending()
     }
@@ -143,8 +146,9 @@ final class InboxReader: EnvironmentAccess {
     private func removeLogged(
         _ numbers: [UInt64], from name: String, for client: (handle: RequestHandle, plan: LocalPlan)?
     ) {
-        inboxes.beginTaking(numbers, from: name)
-        let token = core.pending.insert(.taking(.init(inbox: name, numbers: numbers, client: client)))
+        inboxes.beginRemoval(numbers, from: name)
+        let token = core.pending.insert(
+            .removingMessages(.init(inbox: name, numbers: numbers, client: client)))
         submitter.submit(
             .act(AcknowledgeInbox(inbox: name, numbers)), token: token,
             id: core.nextRequestID(), deadline: now + (client?.plan.freshness.timeout ?? .seconds(5)),

@@ -17,8 +17,8 @@ final class InboxSource: StreamSource {
     private unowned let reader: InboxReader
     private unowned let longPolls: LongPollManager
     private unowned let responder: Responder
-    private var place = InboxPlace()
-    private var shown = NextMessages()
+    private var cursor = InboxCursor()
+    private var pending = InboxBatch()
 
     init(
         _ inbox: String, _ query: InboxQuery, _ format: WatchFormat, on handle: RequestHandle,
@@ -31,28 +31,28 @@ final class InboxSource: StreamSource {
         topic = .inbox(inbox)
     }
 
-    func next(most: Int) -> StreamPiece {
+    func next(limit: Int) -> StreamChunk {
         // A dead client must not consume messages, because no other client would get them.
-        if query.takes, longPolls.dropIfSilent(handle) { return StreamPiece() }
-        guard directory.home(of: inbox) == core.roster.own else {
+        if query.consumes, longPolls.dropIfSilent(handle) { return StreamChunk() }
+        guard directory.home(of: inbox) == core.memberList.localID else {
             let gone = responder.nativeAPI.inboxGone(inbox, format, context: core.responseContext())
-            return StreamPiece(lines: gone, isLast: true)
+            return StreamChunk(lines: gone, isLast: true)
         }
-        shown = reader.next(in: inbox, query, after: place, limit: min(16, most))
-        var piece = StreamPiece(count: shown.items.count, isBehind: !shown.items.isEmpty)
-        for item in shown.items { piece.lines += responder.nativeAPI.line(of: item, format) }
-        return piece
+        pending = reader.next(in: inbox, query, after: cursor, limit: min(16, limit))
+        var chunk = StreamChunk(count: pending.items.count, hasMore: !pending.items.isEmpty)
+        for item in pending.items { chunk.lines += responder.nativeAPI.line(of: item, format) }
+        return chunk
     }
 
     /// Messages are consumed only after the write succeeded, so that unsent ones stay available to other
     /// clients.
-    func wasTold() {
-        guard !shown.items.isEmpty else { return }
-        place.number = shown.logged.last?.number ?? place.number
-        place.order = shown.others.last?.order ?? place.order
-        if query.takes { reader.remove(shown, from: inbox) }
-        shown = NextMessages()
+    func didSend() {
+        guard !pending.items.isEmpty else { return }
+        cursor.number = pending.logged.last?.number ?? cursor.number
+        cursor.order = pending.inMemory.last?.order ?? cursor.order
+        if query.consumes { reader.remove(pending, from: inbox) }
+        pending = InboxBatch()
     }
 
-    func signOfLife() -> [UInt8] { responder.nativeAPI.signOfLife(format) }
+    func heartbeat() -> [UInt8] { responder.nativeAPI.heartbeatLine(format) }
 }

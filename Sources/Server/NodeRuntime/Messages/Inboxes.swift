@@ -13,7 +13,7 @@ struct Inbox {
     private static let overhead = 200
 
     struct Message: Sendable {
-        var note: Note
+        var content: InboxMessage
         var arrived: WallTime
         /// The sequence number within this inbox.
         var order: UInt64
@@ -25,59 +25,60 @@ struct Inbox {
         /// Whether the same message was already in the inbox.
         var isDuplicate = false
 
-        var byteCount: Int { Inbox.byteCount(of: note) }
+        var byteCount: Int { Inbox.byteCount(of: content) }
     }
 
     private(set) var messages: [Message] = []
     private(set) var byteCount = 0
     private(set) var received: UInt64 = 0
 
-    static func byteCount(of note: Note) -> Int {
-        note.body.count + note.sender.utf8.count + note.channel.utf8.count + overhead
+    static func byteCount(of content: InboxMessage) -> Int {
+        content.body.count + content.sender.utf8.count + content.channel.utf8.count + overhead
     }
 
-    func hasRoom(for note: Note) -> Bool {
-        messages.count < Self.limit && byteCount + Self.byteCount(of: note) <= Self.byteLimit
+    func hasCapacity(for content: InboxMessage) -> Bool {
+        messages.count < Self.limit && byteCount + Self.byteCount(of: content) <= Self.byteLimit
     }
 
     /// Appends a message. With `mayRepeat`, it is marked as a duplicate if the inbox already has it.
     mutating func put(
-        _ note: Note, _ stamp: Stamp, from origin: NodeID?, mayRepeat: Bool = false, at wall: WallTime
+        _ content: InboxMessage, _ stamp: Stamp, from origin: NodeID?, mayRepeat: Bool = false,
+        at wall: WallTime
     ) {
         received += 1
-        let isDuplicate = mayRepeat && messages.contains { $0.note.id == note.id }
+        let isDuplicate = mayRepeat && messages.contains { $0.content.id == content.id }
         messages.append(
             Message(
-                note: note, arrived: wall, order: received, stamp: stamp, origin: origin,
+                content: content, arrived: wall, order: received, stamp: stamp, origin: origin,
                 isDuplicate: isDuplicate))
-        byteCount += Self.byteCount(of: note)
+        byteCount += Self.byteCount(of: content)
     }
 
     /// Returns the oldest messages after sequence number `order`, from one channel or from all.
     func first(_ count: Int, channel: String?, after order: UInt64 = 0) -> [Message] {
         // Search from the end, where a streaming reader's position usually is.
-        let told = order == 0 ? nil : messages.lastIndex { $0.order <= order }
-        let rest = messages[(told.map { $0 + 1 } ?? 0)...]
-        return Array(rest.lazy.filter { channel == nil || $0.note.channel == channel }.prefix(count))
+        let lastSeen = order == 0 ? nil : messages.lastIndex { $0.order <= order }
+        let rest = messages[(lastSeen.map { $0 + 1 } ?? 0)...]
+        return Array(rest.lazy.filter { channel == nil || $0.content.channel == channel }.prefix(count))
     }
 
     /// Returns the sequence number of the message with this ID.
-    func order(of id: String) -> UInt64? { messages.first { $0.note.id.description == id }?.order }
+    func order(of id: String) -> UInt64? { messages.first { $0.content.id.description == id }?.order }
 
     /// Returns the messages with these IDs, and the first ID that was not found.
     func find(_ ids: [RequestID]) -> (found: [Message], lacking: RequestID?) {
         guard !ids.isEmpty else { return ([], nil) }
         let wanted = Set(ids)
-        let found = messages.filter { wanted.contains($0.note.id) }
-        let foundIDs = Set(found.map(\.note.id))
+        let found = messages.filter { wanted.contains($0.content.id) }
+        let foundIDs = Set(found.map(\.content.id))
         return (found, ids.first { !foundIDs.contains($0) })
     }
 
     /// Removes and returns the messages up to `order`, or only that one if `alone` is set.
     mutating func remove(upTo order: UInt64, alone: Bool) -> [Message] {
-        func goes(_ message: Message) -> Bool { alone ? message.order == order : message.order <= order }
-        let taken = messages.filter(goes)
-        messages.removeAll(where: goes)
+        func isRemoved(_ message: Message) -> Bool { alone ? message.order == order : message.order <= order }
+        let taken = messages.filter(isRemoved)
+        messages.removeAll(where: isRemoved)
         byteCount -= taken.reduce(0) { $0 + $1.byteCount }
         return taken
     }
@@ -95,28 +96,28 @@ struct Inbox {
     }
 
     /// Removes and returns the oldest broadcast message, if there is one.
-    mutating func removeAnnouncement() -> Message? {
-        guard let place = messages.firstIndex(where: { $0.note.recipient.isEmpty }) else { return nil }
-        let message = messages.remove(at: place)
+    mutating func removeOldestBroadcast() -> Message? {
+        guard let key = messages.firstIndex(where: { $0.content.recipient.isEmpty }) else { return nil }
+        let message = messages.remove(at: key)
         byteCount -= message.byteCount
         return message
     }
 }
 
 /// A participant's published state and its recent predecessors.
-struct Showing {
+struct StateHistory {
     /// The maximum number of states, and their maximum size in bytes excluding the current one.
-    static let most = 100, byteLimit = 64 << 10
+    static let maxStates = 100, byteLimit = 64 << 10
 
     /// Oldest first.
     private(set) var states: [ParticipantState] = []
     private(set) var byteCount = 0
 
-    mutating func show(_ state: ParticipantState, keepsOthers: Bool = true) {
+    mutating func publish(_ state: ParticipantState, keepsHistory: Bool = true) {
         states.append(state)
         byteCount += state.json.count
         while states.count > 1,
-            !keepsOthers || states.count > Self.most || byteCount - state.json.count > Self.byteLimit
+            !keepsHistory || states.count > Self.maxStates || byteCount - state.json.count > Self.byteLimit
         {
             byteCount -= states.removeFirst().json.count
         }
@@ -137,43 +138,45 @@ final class Inboxes {
     static let byteLimit = 256 << 20
 
     /// The outcome of a received message.
-    enum Verdict: UInt8 {
+    enum Outcome: UInt8 {
         /// The participant consumed it.
-        case taken = 0
+        case removing = 0
         /// The inbox was full.
         case full = 1
         /// The participant is not, or no longer, on this node.
         case absent = 2
     }
 
-    private let own: String
+    private let localName: String
     private var inboxes: [String: Inbox] = [:]
-    private var states: [String: Showing] = [:]
+    private var states: [String: StateHistory] = [:]
     let capacity: Int
     private(set) var byteCount = 0
     /// The numbers of the logged messages whose removal is being committed, by inbox.
-    private var taken: [String: Set<UInt64>] = [:]
+    private var removing: [String: Set<UInt64>] = [:]
     /// Identifies a message in an inbox.
-    private struct Place: Hashable {
+    private struct MessageKey: Hashable {
         var inbox: String
         var id: RequestID
     }
 
     /// The maximum number of messages whose delivery attempts are counted.
-    private static let mostShown = 100_000
+    private static let maxTrackedAttempts = 100_000
 
     /// The number of delivery attempts of each message that is still in its inbox.
-    private var attempts: [Place: Int] = [:]
+    private var attempts: [MessageKey: Int] = [:]
     /// The inboxes that have changed since the set was last taken.
-    private var stirred: Set<String> = []
+    private var changed: Set<String> = []
     /// The number of broadcast messages that were evicted or did not fit.
     private(set) var dropped: UInt64 = 0
 
     /// `localName` is the name of this node's own inbox.
-    init(own: String, capacity: Int = Inboxes.byteLimit) { (self.own, self.capacity) = (own, capacity) }
+    init(localName: String, capacity: Int = Inboxes.byteLimit) {
+        (self.localName, self.capacity) = (localName, capacity)
+    }
 
     /// The names of the participants with an inbox or state here, excluding the node itself.
-    var names: Set<String> { Set(inboxes.keys).union(states.keys).subtracting([own]) }
+    var names: Set<String> { Set(inboxes.keys).union(states.keys).subtracting([localName]) }
 
     subscript(name: String) -> Inbox { inboxes[name] ?? Inbox() }
 
@@ -181,36 +184,36 @@ final class Inboxes {
     ///
     /// A broadcast evicts the oldest broadcast instead, because its sender can't be told of a rejection.
     func put(
-        _ note: Note, into name: String, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil,
+        _ content: InboxMessage, into name: String, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil,
         mayRepeat: Bool = false, at wall: WallTime
     ) -> Bool {
-        if note.recipient.isEmpty, !hasRoom(for: note, in: name) {
+        if content.recipient.isEmpty, !hasCapacity(for: content, in: name) {
             dropped += 1
-            change(name) { _ = $0.removeAnnouncement() }
+            modify(name) { _ = $0.removeOldestBroadcast() }
         }
-        guard hasRoom(for: note, in: name) else { return false }
-        change(name) { $0.put(note, stamp, from: origin, mayRepeat: mayRepeat, at: wall) }
-        stir(name)
+        guard hasCapacity(for: content, in: name) else { return false }
+        modify(name) { $0.put(content, stamp, from: origin, mayRepeat: mayRepeat, at: wall) }
+        markChanged(name)
         return true
     }
 
     /// Marks an inbox as changed.
-    func stir(_ name: String) { stirred.insert(name) }
+    func markChanged(_ name: String) { changed.insert(name) }
 
-    func takeStirred() -> Set<String> {
-        defer { if !stirred.isEmpty { stirred.removeAll(keepingCapacity: true) } }
-        return stirred
+    func takeChanged() -> Set<String> {
+        defer { if !changed.isEmpty { changed.removeAll(keepingCapacity: true) } }
+        return changed
     }
 
     /// Counts a delivery attempt for each message and returns the totals. Counts are dropped for messages
     /// that this delivery consumes, and all are dropped if there are too many.
-    func show(_ ids: [RequestID], of name: String, takes: Bool) -> [Int] {
+    func recordAttempts(_ ids: [RequestID], of name: String, consumes takes: Bool) -> [Int] {
         if takes, attempts.isEmpty { return ids.map { _ in 1 } }
-        if attempts.count + ids.count > Self.mostShown { attempts.removeAll() }
+        if attempts.count + ids.count > Self.maxTrackedAttempts { attempts.removeAll() }
         return ids.map { id in
-            let place = Place(inbox: name, id: id)
-            let count = (attempts[place] ?? 0) + 1
-            attempts[place] = takes ? nil : count
+            let key = MessageKey(inbox: name, id: id)
+            let count = (attempts[key] ?? 0) + 1
+            attempts[key] = takes ? nil : count
             return count
         }
     }
@@ -218,29 +221,29 @@ final class Inboxes {
     /// Drops the attempt counts of consumed messages.
     func forget(_ ids: [RequestID], of name: String) {
         guard !attempts.isEmpty else { return }
-        for id in ids { attempts[Place(inbox: name, id: id)] = nil }
+        for id in ids { attempts[MessageKey(inbox: name, id: id)] = nil }
     }
 
-    private func hasRoom(for note: Note, in name: String) -> Bool {
-        self[name].hasRoom(for: note) && byteCount + Inbox.byteCount(of: note) <= capacity
+    private func hasCapacity(for content: InboxMessage, in name: String) -> Bool {
+        self[name].hasCapacity(for: content) && byteCount + Inbox.byteCount(of: content) <= capacity
     }
 
     /// Returns the first inbox that can't hold all its messages, or nil if all fit.
-    func firstFull(for notes: [Note]) -> String? {
+    func firstFull(for contents: [InboxMessage]) -> String? {
         var (counts, bytes): ([String: Int], [String: Int]) = ([:], [:])
-        return notes.first { note in
-            let (name, inbox) = (note.recipient, self[note.recipient])
+        return contents.first { content in
+            let (name, inbox) = (content.recipient, self[content.recipient])
             counts[name, default: inbox.messages.count] += 1
-            bytes[name, default: inbox.byteCount] += Inbox.byteCount(of: note)
+            bytes[name, default: inbox.byteCount] += Inbox.byteCount(of: content)
             return counts[name, default: 0] > Inbox.limit || bytes[name, default: 0] > Inbox.byteLimit
         }?.recipient
     }
 
     /// Whether this many more bytes fit.
-    func hasRoom(for count: Int) -> Bool { byteCount + count <= capacity }
+    func hasCapacity(for count: Int) -> Bool { byteCount + count <= capacity }
 
     /// Changes an inbox in place.
-    func change<Result>(_ name: String, _ body: (inout Inbox) -> Result) -> Result {
+    func modify<Result>(_ name: String, _ body: (inout Inbox) -> Result) -> Result {
         let before = inboxes[name]?.byteCount ?? 0
         let result = body(&inboxes[name, default: Inbox()])
         byteCount += (inboxes[name]?.byteCount ?? 0) - before
@@ -257,13 +260,15 @@ final class Inboxes {
 
     // MARK: Logged messages
 
-    func taking(from name: String) -> Set<UInt64> { taken[name] ?? [] }
+    func pendingRemovals(from name: String) -> Set<UInt64> { removing[name] ?? [] }
 
-    func beginTaking(_ numbers: [UInt64], from name: String) { taken[name, default: []].formUnion(numbers) }
+    func beginRemoval(_ numbers: [UInt64], from name: String) {
+        removing[name, default: []].formUnion(numbers)
+    }
 
-    func endTaking(_ numbers: [UInt64], from name: String) {
-        taken[name]?.subtract(numbers)
-        if taken[name]?.isEmpty == true { taken[name] = nil }
+    func endRemoval(_ numbers: [UInt64], from name: String) {
+        removing[name]?.subtract(numbers)
+        if removing[name]?.isEmpty == true { removing[name] = nil }
     }
 
     // MARK: States
@@ -277,11 +282,11 @@ final class Inboxes {
     func firstState(of name: String) -> ParticipantState? { states[name]?.states.first }
 
     /// Publishes a new state, evicting older ones if necessary. Returns false if it does not fit.
-    func show(_ state: ParticipantState, of name: String) -> Bool {
+    func publish(_ state: ParticipantState, of name: String) -> Bool {
         let others = byteCount - (states[name]?.byteCount ?? 0)
         guard others + state.json.count <= capacity else { return false }
-        let hasRoom = byteCount + state.json.count <= capacity
-        states[name, default: Showing()].show(state, keepsOthers: hasRoom)
+        let hasCapacity = byteCount + state.json.count <= capacity
+        states[name, default: StateHistory()].publish(state, keepsHistory: hasCapacity)
         byteCount = others + (states[name]?.byteCount ?? 0)
         return true
     }

@@ -15,7 +15,7 @@ final class MessageReceiver: LoopComponent {
     private let waiters: Waiters
     private let inboxes: Inboxes
     private let outbox: Outbox
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let tracer: RequestTracer
     private let clocks: ClockService
     private let directory: ParticipantDirectory
@@ -23,7 +23,8 @@ final class MessageReceiver: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
-        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, directory: ParticipantDirectory,
+        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService,
+        directory: ParticipantDirectory,
         snapshotRecorder: GlobalSnapshotRecorder
     ) {
         self.environment = environment
@@ -40,22 +41,24 @@ final class MessageReceiver: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.timers) { [self] in
-            for message in datagrams.links.takeHeard() { receive(message.bytes, from: message.id.origin) }
+            for message in datagrams.links.takeDeliveredBroadcasts() {
+                receive(message.bytes, from: message.id.origin)
+            }
             receiveFromLinks()
         }
     }
 
     /// Adds a received message to a local inbox. If it is rejected, the sending node is notified.
     func deliver(
-        _ message: Note, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
+        _ message: InboxMessage, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil, mayRepeat: Bool = false
     ) {
         let message = tracer.logDelivery(of: message)
         let name = message.recipient.isEmpty ? configuration.name : message.recipient
-        let verdict: Inboxes.Verdict
-        if directory.home(of: name) != roster.own {
+        let verdict: Inboxes.Outcome
+        if directory.home(of: name) != memberList.localID {
             verdict = .absent
         } else if inboxes.put(message, into: name, stamp, from: origin, mayRepeat: mayRepeat, at: wall) {
-            waiters.isStirred = true
+            waiters.needsRecheck = true
             return
         } else {
             verdict = .full
@@ -64,20 +67,21 @@ final class MessageReceiver: LoopComponent {
     }
 
     private func sendReceipt(_ peer: NodeID, _ receipt: Receipt) {
-        for bytes in receipt.encoded(maxBytes: Link.longestMessage) {
+        for bytes in receipt.encoded(maxBytes: Link.maxMessageBytes) {
             datagrams.links.acknowledge(bytes, to: peer, at: now)
         }
     }
 
     /// Reports the outcome of these messages to their senders.
-    func settle(_ messages: [Inbox.Message], in name: String, _ verdict: Inboxes.Verdict) {
-        inboxes.forget(messages.map(\.note.id), of: name)
+    func settle(_ messages: [Inbox.Message], in name: String, _ verdict: Inboxes.Outcome) {
+        inboxes.forget(messages.map(\.content.id), of: name)
         var receipts: [NodeID: [RequestID]] = [:]
         for message in messages {
             if let origin = message.origin {
-                receipts[origin, default: []].append(message.note.id)
+                receipts[origin, default: []].append(message.content.id)
             } else {
-                _ = outbox.settle(message.note.id, verdict, in: name, of: roster.own, at: wall)
+                _ = outbox.recordReceipt(
+                    message.content.id, verdict, in: name, of: memberList.localID, at: wall)
             }
         }
         for (peer, ids) in receipts { sendReceipt(peer, Receipt(verdict: verdict, inbox: name, ids: ids)) }
@@ -85,22 +89,24 @@ final class MessageReceiver: LoopComponent {
 
     /// Handles the link layer's events: received messages and the outcomes of sent ones.
     private func receiveFromLinks() {
-        for event in datagrams.links.takeNews() {
+        for event in datagrams.links.takeEvents() {
             switch event {
-            case .parcel(let bytes, let peer, let mayRepeat): receive(bytes, from: peer, mayRepeat: mayRepeat)
+            case .message(let bytes, let peer, let mayRepeat):
+                receive(bytes, from: peer, mayRepeat: mayRepeat)
             case .process(let process, let peer):
-                datagrams.links.meet(process, of: peer)
+                datagrams.links.recordProcess(process, of: peer)
                 snapshotRecorder.recordPending()
-            case .cut(let bytes, let peer):
-                datagrams.links.hear(cut: bytes, from: peer, at: now)
+            case .globalSnapshot(let bytes, let peer):
+                datagrams.links.receive(snapshotMessage: bytes, from: peer, at: now)
                 snapshotRecorder.recordPending()
-            case .repeated(let number, let attempts, let peer):
-                outbox.repeated(number, attempts: attempts, to: peer)
+            case .retransmitted(let number, let attempts, let peer):
+                outbox.recordRetransmission(number, attempts: attempts, to: peer)
             case .ended(let number, let outcome, let peer): outbox.end(number, outcome, to: peer, at: wall)
             case .receipt(let bytes, let peer):
                 guard let receipt = Receipt(bytes) else { break }
                 for id in receipt.ids {
-                    let numbers = outbox.settle(id, receipt.verdict, in: receipt.inbox, of: peer, at: wall)
+                    let numbers = outbox.recordReceipt(
+                        id, receipt.verdict, in: receipt.inbox, of: peer, at: wall)
                     for number in numbers { datagrams.links.stop(number, to: peer) }
                 }
             }
@@ -109,23 +115,24 @@ final class MessageReceiver: LoopComponent {
 
     /// Adds a message received over a link to its inbox, and merges the sender's clocks.
     private func receive(_ bytes: [UInt8], from peer: NodeID, mayRepeat: Bool = false) {
-        guard let stampedMessage = Spoken(bytes) else { return }
-        let inbox = stampedMessage.note.recipient.isEmpty ? configuration.name : stampedMessage.note.recipient
-        datagrams.links.noteForCuts(stampedMessage, to: inbox, from: peer, at: now)
+        guard let stampedMessage = StampedMessage(bytes) else { return }
+        let inbox =
+            stampedMessage.message.recipient.isEmpty ? configuration.name : stampedMessage.message.recipient
+        datagrams.links.recordForSnapshots(stampedMessage, to: inbox, from: peer, at: now)
         snapshotRecorder.recordPending()
         clocks.observe(stampedMessage.stamp, from: peer)
         deliver(
-            stampedMessage.note, stampedMessage.stamp,
-            from: stampedMessage.note.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
+            stampedMessage.message, stampedMessage.stamp,
+            from: stampedMessage.message.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
     }
 
     /// Called when a participant is added, removed or moved. Drops its local inbox and state unless this node
     /// is its home.
     func participantChanged(_ name: String) {
-        guard directory.home(of: name) != roster.own else { return }
+        guard directory.home(of: name) != memberList.localID else { return }
         settle(inboxes.close(name), in: name, .absent)
         // Wake its waiting readers, so that they learn its new location.
-        inboxes.stir(name)
+        inboxes.markChanged(name)
     }
 
     /// Called after the state was replaced. Infers the outcome of each logged message from whether it still
@@ -142,11 +149,11 @@ final class MessageReceiver: LoopComponent {
 /// Reports the outcome of inbox messages to the node that sent them. Encoding: the outcome, the
 /// length-prefixed inbox name, and the IDs of 16 bytes each.
 struct Receipt {
-    var verdict: Inboxes.Verdict
+    var verdict: Inboxes.Outcome
     var inbox: String
     var ids: [RequestID]
 
-    init(verdict: Inboxes.Verdict, inbox: String, ids: [RequestID]) {
+    init(verdict: Inboxes.Outcome, inbox: String, ids: [RequestID]) {
         (self.verdict, self.inbox, self.ids) = (verdict, inbox, ids)
     }
 
@@ -167,7 +174,7 @@ struct Receipt {
 
     init?(_ bytes: ArraySlice<UInt8>) {
         var reader = ByteReader(bytes)
-        guard let code = try? reader.byte(), let verdict = Inboxes.Verdict(rawValue: code),
+        guard let code = try? reader.byte(), let verdict = Inboxes.Outcome(rawValue: code),
             let inbox = try? reader.string()
         else { return nil }
         self.init(verdict: verdict, inbox: inbox, ids: [])

@@ -14,7 +14,7 @@ final class MessageSender: EnvironmentAccess {
     private let waiters: Waiters
     private let inboxes: Inboxes
     private let outbox: Outbox
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let tracer: RequestTracer
     private let clocks: ClockService
     private let responder: Responder
@@ -25,7 +25,7 @@ final class MessageSender: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes, outbox: Outbox,
-        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, responder: Responder,
+        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService, responder: Responder,
         permissions: PermissionChecker, peerSender: PeerSender, longPolls: LongPollManager,
         directory: ParticipantDirectory
     ) {
@@ -68,14 +68,14 @@ final class MessageSender: EnvironmentAccess {
     /// `isCurrent` is set.
     func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
         let user = permissions.user(on: handle)
-        if let record = plan.once.flatMap({ outbox.record(under: $0.key, by: user) }) {
+        if let record = plan.idempotencyKey.flatMap({ outbox.record(under: $0.key, by: user) }) {
             return respondToRetry(plan, record, on: handle)
         }
         if !isCurrent, unknownRecipient(in: plan) != nil {
             let token = core.pending.insert(.message(handle, plan))
             return core.step(.read(token: token, deadline: now + .seconds(5)))
         }
-        do throws(LinkRefusal) {
+        do throws(LinkRejection) {
             let record = try post(plan, by: user, tracer.trace(of: handle))
             if plan.wait != nil { return longPolls.awaitDelivery(of: record.id, plan, on: handle) }
             var context = core.responseContext()
@@ -83,9 +83,9 @@ final class MessageSender: EnvironmentAccess {
             responder.send(
                 handle, responder.nativeAPI.render(message: plan, record: record, context: context))
         } catch {
-            let maxBytes = Spoken.longestSingle
+            let maxBytes = StampedMessage.maxUnfragmentedBytes
             responder.send(
-                handle, responder.nativeAPI.tooLong(plan, most: maxBytes, context: core.responseContext()))
+                handle, responder.nativeAPI.tooLong(plan, maximum: maxBytes, context: core.responseContext()))
         }
     }
 
@@ -94,11 +94,11 @@ final class MessageSender: EnvironmentAccess {
     private func respondToRetry(
         _ plan: MessagePlan, _ record: MessageRecord, on handle: RequestHandle
     ) {
-        guard plan.once == record.once else {
+        guard plan.idempotencyKey == record.idempotencyKey else {
             return responder.reject(handle, .idempotencyKeyReused, plan.traits)
         }
         var plan = plan
-        plan.isRepeat = true
+        plan.isReplay = true
         if plan.wait != nil { return longPolls.awaitDelivery(of: record.id, plan, on: handle) }
         var context = core.responseContext()
         context.requestID = record.id
@@ -110,8 +110,11 @@ final class MessageSender: EnvironmentAccess {
         _ plans: [MessagePlan], _ traits: RequestTraits, on handle: RequestHandle, isCurrent: Bool
     ) {
         let user = permissions.user(on: handle)
-        let known = plans.map { plan in plan.once.flatMap { outbox.record(under: $0.key, by: user) } }
-        if let index = plans.indices.first(where: { known[$0] != nil && known[$0]?.once != plans[$0].once }) {
+        let known = plans.map { plan in plan.idempotencyKey.flatMap { outbox.record(under: $0.key, by: user) }
+        }
+        if let index = plans.indices.first(where: {
+            known[$0] != nil && known[$0]?.idempotencyKey != plans[$0].idempotencyKey
+        }) {
             return responder.send(
                 handle,
                 responder.nativeAPI.reusedKey(at: index, traits: traits, context: core.responseContext()))
@@ -148,19 +151,19 @@ final class MessageSender: EnvironmentAccess {
     /// only if it is too long.
     func post(
         _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
-    ) throws(LinkRefusal) -> MessageRecord {
+    ) throws(LinkRejection) -> MessageRecord {
         let id = core.nextRequestID()
         if stepStamp == nil { clocks.tick() }
-        let stamp = stepStamp ?? roster.told(clocks.stamp)
+        let stamp = stepStamp ?? memberList.peerStamp(clocks.stamp)
         let names: [String]
         switch plan.to {
-        case .all: names = roster.peers.map(\.name)
+        case .all: names = memberList.peers.map(\.name)
         case .named(let named): names = named
         }
         var record = MessageRecord(
             id: id, delivery: plan.delivery, ordering: plan.ordering, channel: plan.channel, from: plan.from,
             sent: wall, until: WallTime(milliseconds: wall.milliseconds + Int64(plan.ttl.milliseconds)))
-        (record.stamp, record.once, record.user) = (stamp, plan.once, user)
+        (record.stamp, record.idempotencyKey, record.user) = (stamp, plan.idempotencyKey, user)
         record.stamp.vector = nil
         var deliveries: [(index: Int, node: NodeID, numbers: [UInt64])] = []
         for (index, name) in names.enumerated() {
@@ -171,12 +174,13 @@ final class MessageSender: EnvironmentAccess {
                 record.recipients.append(recipient)
             }
             guard let destination = recipient.node else { continue }
-            let note = Note(
+            let inboxMessage = InboxMessage(
                 sender: plan.from, recipient: recipient.inbox, channel: plan.channel, id: id,
                 body: plan.body, trace: trace)
-            do throws(LinkRefusal) {
+            do throws(LinkRejection) {
                 let sent = try transmit(
-                    Spoken(note, stamp, after: datagrams.links.cuts.tags), plan, to: destination)
+                    StampedMessage(inboxMessage, stamp, after: datagrams.links.snapshots.tags), plan,
+                    to: destination)
                 recipient.state = sent.state
                 deliveries.append((index, destination, sent.numbers))
             } catch .tooLong {
@@ -187,7 +191,7 @@ final class MessageSender: EnvironmentAccess {
         }
         outbox.add(record)
         for delivery in deliveries {
-            outbox.expect(delivery.numbers, of: id, to: delivery.node, place: delivery.index)
+            outbox.track(delivery.numbers, of: id, to: delivery.node, index: delivery.index)
         }
         return record
     }
@@ -195,29 +199,32 @@ final class MessageSender: EnvironmentAccess {
     /// Sends a message to one node. Returns its state and the numbers under which the link will report its
     /// outcome.
     private func transmit(
-        _ stampedMessage: Spoken, _ plan: MessagePlan, to destination: NodeID
-    ) throws(LinkRefusal) -> (state: MessageRecord.State, numbers: [UInt64]) {
-        guard destination != roster.own else {
-            let name = stampedMessage.note.recipient
-            guard inboxes.put(stampedMessage.note, into: name, stampedMessage.stamp, at: wall) else {
+        _ stampedMessage: StampedMessage, _ plan: MessagePlan, to destination: NodeID
+    ) throws(LinkRejection) -> (state: MessageRecord.State, numbers: [UInt64]) {
+        guard destination != memberList.localID else {
+            let name = stampedMessage.message.recipient
+            guard inboxes.put(stampedMessage.message, into: name, stampedMessage.stamp, at: wall) else {
                 throw .full
             }
             return (.delivered, [])
         }
         var (bytes, rung) = (stampedMessage.encoded(), plan.rung)
         if plan.delivery != .reliable {
-            let maxBytes = Spoken.longestSingle + stampedMessage.cuts.count * CutID.longest
+            let maxBytes =
+                StampedMessage.maxUnfragmentedBytes + stampedMessage.snapshots.count
+                * GlobalSnapshotID.maxEncodedBytes
             bytes = stampedMessage.encoded(within: maxBytes)
             if bytes.count > maxBytes {
                 guard plan.delivery == .unreliable else { throw .tooLong }
                 // A message too large for a datagram goes in a peer request, also at most once. But peer
                 // requests cannot carry snapshot IDs.
-                if stampedMessage.cuts.isEmpty {
-                    guard let index = core.node.linkPlace(destination), core.node.links[index].hasRoomForNotes
+                if stampedMessage.snapshots.isEmpty {
+                    guard let index = core.node.linkIndex(destination),
+                        core.node.links[index].canQueueBestEffort
                     else {
                         throw .full
                     }
-                    peerSender.send(.note(stampedMessage.note), to: destination)
+                    peerSender.send(.inbox(stampedMessage.message), to: destination)
                     return (.sent, [])
                 }
                 rung = .perfect
@@ -232,18 +239,18 @@ final class MessageSender: EnvironmentAccess {
     func broadcast(_ plan: BroadcastPlan, on handle: RequestHandle) {
         let id = core.nextRequestID()
         clocks.tick()
-        let stampedMessage = Spoken(
-            Note(
+        let stampedMessage = StampedMessage(
+            InboxMessage(
                 sender: plan.sender, recipient: "", channel: plan.channel, id: id, body: plan.body),
-            roster.told(clocks.stamp), after: datagrams.links.cuts.tags)
+            memberList.peerStamp(clocks.stamp), after: datagrams.links.snapshots.tags)
         var outcome = BroadcastOutcome(id: id, stamp: clocks.stamp)
-        do throws(BroadcastRefusal) {
-            _ = try datagrams.links.say(
-                stampedMessage.encoded(within: Link.longestMessage - 128), plan.abstraction.kind, at: now)
+        do throws(BroadcastRejection) {
+            _ = try datagrams.links.sendBroadcast(
+                stampedMessage.encoded(within: Link.maxMessageBytes - 128), plan.abstraction.kind, at: now)
         } catch {
-            outcome.refusal =
+            outcome.rejection =
                 switch error {
-                case .tooLong: .tooLong(most: Link.longestMessage)
+                case .tooLong: .tooLong(maximum: Link.maxMessageBytes)
                 case .full: .full
                 }
         }
@@ -256,11 +263,11 @@ final class MessageSender: EnvironmentAccess {
     /// Adds the clocks and the preceding global snapshots to a logged message before it is sent.
     func stamped(_ plan: WritePlan) -> WritePlan {
         clocks.tick()
-        let stamp = roster.told(clocks.stamp)
-        let cuts = datagrams.links.cuts
-        let letter = CutLetter(node: cuts.own, process: cuts.process, cuts: cuts.tags)
+        let stamp = memberList.peerStamp(clocks.stamp)
+        let cuts = datagrams.links.snapshots
+        let letter = GlobalSnapshotStamp(node: cuts.localID, process: cuts.process, snapshots: cuts.tags)
         var plan = plan
-        plan.note(stamp, context: LoggedContext(stamp, letter).encoded())
+        plan.setSendContext(stamp, context: LoggedContext(stamp, letter).encoded())
         return plan
     }
 
@@ -269,8 +276,10 @@ final class MessageSender: EnvironmentAccess {
         guard let record = outbox.record(id) else { return nil }
         let isOwn = record.user == permissions.user(on: handle)
         let isReadable = record.recipients.allSatisfy { recipient in
-            permissions.allows(Need(.read, .participants, recipient.inbox), on: handle)
-                || isOwn && permissions.allows(Need(.write, .participants, recipient.inbox), on: handle)
+            permissions.allows(RequiredPermission(.read, .participants, recipient.inbox), on: handle)
+                || isOwn
+                    && permissions.allows(
+                        RequiredPermission(.write, .participants, recipient.inbox), on: handle)
         }
         return isReadable ? record : nil
     }
@@ -278,7 +287,7 @@ final class MessageSender: EnvironmentAccess {
 
 extension MessagePlan {
     /// The link guarantee that provides the requested delivery and ordering.
-    fileprivate var rung: LinkRung {
+    fileprivate var rung: DeliveryGuarantee {
         switch (delivery, ordering) {
         case (.unreliable, _): .fairLoss
         case (.stubborn, _): .stubborn

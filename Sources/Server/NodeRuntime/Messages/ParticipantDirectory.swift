@@ -23,17 +23,17 @@ final class ParticipantDirectory: EnvironmentAccess {
     /// Returns the node that hosts an inbox; nil if no participant has this name.
     func home(of name: String) -> NodeID? {
         let bare = inboxName(name)
-        if let member = roster.member(named: bare) { return member.id }
-        return core.node.replica.keyspace.participant(bare).flatMap { roster.member(named: $0.home)?.id }
+        if let member = memberList.member(named: bare) { return member.id }
+        return core.node.replica.keyspace.participant(bare).flatMap { memberList.member(named: $0.home)?.id }
     }
 
     func inboxName(_ name: String) -> String {
         name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
     }
 
-    func location(of name: String) -> Whereabouts {
-        guard let home = home(of: name), let member = roster.member(home) else { return .unknown }
-        return home == roster.own ? .here : .away(node: member.name, url: member.clientURL)
+    func location(of name: String) -> ParticipantLocation {
+        guard let home = home(of: name), let member = memberList.member(home) else { return .unknown }
+        return home == memberList.localID ? .local : .remote(node: member.name, url: member.clientURL)
     }
 
     /// The names of this node and of the participants whose home it is.

@@ -16,7 +16,7 @@ final class ParticipantHandler: EnvironmentAccess {
     private let core: ReplicaCore
     private let waiters: Waiters
     private let inboxes: Inboxes
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let tracer: RequestTracer
     private let clocks: ClockService
     private let responder: Responder
@@ -31,7 +31,7 @@ final class ParticipantHandler: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, inboxes: Inboxes,
-        datagrams: Datagrams, tracer: RequestTracer, clocks: ClockService, responder: Responder,
+        datagrams: DatagramTransport, tracer: RequestTracer, clocks: ClockService, responder: Responder,
         permissions: PermissionChecker, longPolls: LongPollManager, streamer: StreamManager,
         directory: ParticipantDirectory, receiver: MessageReceiver, inboxReader: InboxReader,
         messageSender: MessageSender, nodeStatus: @escaping () -> NodeStatus
@@ -74,14 +74,14 @@ final class ParticipantHandler: EnvironmentAccess {
             }
             status.acknowledgedCount = inboxReader.acknowledge(id, of: name, andAllBefore: andAllBefore)
             status.inboxDepth = inboxReader.depth(of: directory.inboxName(name))
-        case .showState(let name, let json):
+        case .publishState(let name, let json):
             guard publishState(json, of: name) else {
                 responder.reject(handle, .quotaExceeded, plan.traits)
                 return false
             }
             status.participantState = inboxes.state(of: name)
         case .step(let step):
-            do throws(StepObstacle) {
+            do throws(StepError) {
                 status.step = .success(try perform(step, on: handle))
             } catch {
                 status.step = .failure(error)
@@ -89,7 +89,7 @@ final class ParticipantHandler: EnvironmentAccess {
             status.inboxDepth = inboxReader.depth(of: directory.inboxName(step.participant))
         case .participantState(let name, nil): status.participantState = inboxes.state(of: name)
         case .participantState(let name, let time?):
-            do throws(PastGap) {
+            do throws(PastStateError) {
                 status.participantState = try state(of: name, at: time)
             } catch {
                 status.pastGap = error
@@ -103,16 +103,16 @@ final class ParticipantHandler: EnvironmentAccess {
     /// anything changes.
     private func perform(
         _ step: ParticipantStep, on handle: RequestHandle
-    ) throws(StepObstacle) -> StepOutcome {
+    ) throws(StepError) -> StepOutcome {
         let name = directory.inboxName(step.participant)
-        let (taken, missing) = inboxes[name].find(step.takes)
+        let (taken, missing) = inboxes[name].find(step.consumedIDs)
         if let missing {
             let logged = core.node.replica.keyspace.loggedMessages(in: name, limit: 1) { $0.id == missing }
             throw logged.isEmpty ? .noMessage(missing) : .logged(missing)
         }
         clocks.tick()
         var outcome = StepOutcome()
-        (outcome.stamp, outcome.takenCount) = (roster.told(clocks.stamp), taken.count)
+        (outcome.stamp, outcome.consumedCount) = (memberList.peerStamp(clocks.stamp), taken.count)
         let trace = tracer.trace(of: handle)
         try check(step, outcome.stamp, trace)
         // Only a message that must fit in one datagram can fail here, and reliable messages need not.
@@ -120,69 +120,70 @@ final class ParticipantHandler: EnvironmentAccess {
             try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
         }
         if let state = step.state {
-            _ = inboxes.show(ParticipantState(json: state, time: wall, stamp: outcome.stamp), of: name)
+            _ = inboxes.publish(ParticipantState(json: state, time: wall, stamp: outcome.stamp), of: name)
         }
-        if !taken.isEmpty { receiver.settle(inboxes.change(name) { $0.remove(taken) }, in: name, .taken) }
-        waiters.isStirred = true
+        if !taken.isEmpty { receiver.settle(inboxes.modify(name) { $0.remove(taken) }, in: name, .removing) }
+        waiters.needsRecheck = true
         return outcome
     }
 
     /// Checks that all recipients are known, and that the links and inboxes have capacity for the whole step.
-    private func check(_ step: ParticipantStep, _ stamp: Stamp, _ trace: TraceContext?) throws(StepObstacle) {
-        var local: [Note] = []
+    private func check(_ step: ParticipantStep, _ stamp: Stamp, _ trace: TraceContext?) throws(StepError) {
+        var local: [InboxMessage] = []
         var lengths: [NodeID: [Int]] = [:]
         for message in step.messages {
             for name in message.names {
                 guard let home = directory.home(of: name) else { throw .noRecipient(name) }
-                let note = Note(
+                let inboxMessage = InboxMessage(
                     sender: message.from, recipient: directory.inboxName(name), channel: message.channel,
                     id: .none, body: message.body, trace: trace)
-                guard home != roster.own else {
-                    local.append(note)
+                guard home != memberList.localID else {
+                    local.append(inboxMessage)
                     continue
                 }
-                let stampedMessage = Spoken(note, stamp, after: datagrams.links.cuts.tags)
+                let stampedMessage = StampedMessage(
+                    inboxMessage, stamp, after: datagrams.links.snapshots.tags)
                 lengths[home, default: []].append(stampedMessage.encoded().count)
-                guard datagrams.links.hasRoom(for: lengths[home, default: []], to: home) else {
+                guard datagrams.links.hasCapacity(for: lengths[home, default: []], to: home) else {
                     throw .full(name)
                 }
             }
         }
         if let full = inboxes.firstFull(for: local) { throw .full(full) }
         let count = local.reduce(step.state?.count ?? 0) { $0 + Inbox.byteCount(of: $1) }
-        guard inboxes.hasRoom(for: count) else { throw .noRoom }
+        guard inboxes.hasCapacity(for: count) else { throw .memoryLimitReached }
     }
 
     /// Returns a participant's state at a time. The clocks are first advanced past that time, so that the
     /// result cannot change and reads of all participants at one time are consistent.
-    private func state(of name: String, at time: HybridTime) throws(PastGap) -> ParticipantState? {
+    private func state(of name: String, at time: HybridTime) throws(PastStateError) -> ParticipantState? {
         do throws(ClockError) {
             try clocks.observe(Stamp(hybrid: time))
         } catch {
             throw .ahead(error)
         }
         if let state = inboxes.state(of: name, at: time) { return state }
-        if let first = inboxes.firstState(of: name)?.stamp.hybrid { throw .forgotten(since: first) }
+        if let first = inboxes.firstState(of: name)?.stamp.hybrid { throw .evicted(since: first) }
         let start = HybridTime(
             WallTime(milliseconds: wall.milliseconds - (now - environment.startedAt).milliseconds))
-        guard time >= start else { throw .forgotten(since: start) }
+        guard time >= start else { throw .evicted(since: start) }
         return nil
     }
 
     /// Publishes a participant's new state. Returns false if it does not fit.
     private func publishState(_ json: [UInt8], of name: String) -> Bool {
         clocks.tick()
-        return inboxes.show(ParticipantState(json: json, time: wall, stamp: clocks.stamp), of: name)
+        return inboxes.publish(ParticipantState(json: json, time: wall, stamp: clocks.stamp), of: name)
     }
 
     /// Completes a removal of logged messages. `code` is the error if it failed.
-    func finishRemoval(_ removal: PendingRequest.Taking, count: Int, _ code: ProblemCode?) {
-        inboxes.endTaking(removal.numbers, from: removal.inbox)
-        if code != nil { inboxes.stir(removal.inbox) }
+    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, _ code: ProblemCode?) {
+        inboxes.endRemoval(removal.numbers, from: removal.inbox)
+        if code != nil { inboxes.markChanged(removal.inbox) }
         guard let (handle, plan) = removal.client else { return }
         if let code { return responder.reject(handle, code, plan.traits) }
         var status = nodeStatus()
-        status.whereabouts = .here
+        status.participantLocation = .local
         status.acknowledgedCount = count
         status.inboxDepth = inboxReader.depth(of: removal.inbox)
         responder.send(
@@ -198,7 +199,7 @@ final class ParticipantHandler: EnvironmentAccess {
             directory: directory, longPolls: longPolls, responder: responder, core: core)
         streamer.begin(
             source, responder.nativeAPI.inboxStream(stream, traits: traits, context: core.responseContext()),
-            limit: stream.most,
+            limit: stream.maxItems,
             wait: stream.wait, traits, on: handle)
     }
 }

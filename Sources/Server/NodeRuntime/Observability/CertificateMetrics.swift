@@ -30,7 +30,7 @@ struct CertificateMetrics {
         expiries = series.map { ($0, $1, metrics.gauge(in: family, [$0, $1.rawValue])) }
     }
 
-    func set(_ secrets: ServerSecrets, in metrics: inout Metrics) {
+    func set(_ secrets: TLSCredentials, in metrics: inout Metrics) {
         let current = secrets.expiries
         for (option, kind, gauge) in expiries {
             let expiry = current.first { $0.option == option && $0.kind == kind }
@@ -44,28 +44,28 @@ struct CertificateMetrics {
     }
 }
 
-extension ServerSecrets {
+extension TLSCredentials {
     /// The input of the doctor's certificate findings.
-    func figures(hasPeers: Bool) -> [any Judged] {
-        var figures: [any Judged] = expiries.map { expiry in
-            let kind: CertificateFigures.Kind =
+    func stats(hasPeers: Bool) -> [any DiagnosticCheck] {
+        var stats: [any DiagnosticCheck] = expiries.map { expiry in
+            let kind: CertificateStats.Kind =
                 switch expiry.kind {
                 case .certificate: .certificate
                 case .intermediate: .intermediate
                 case .authority: .authority
                 case .crl: .crl
                 }
-            return CertificateFigures(
-                kind, subject: expiry.subject, file: expiry.path, end: expiry.time,
+            return CertificateStats(
+                kind, subject: expiry.subject, file: expiry.path, expiry: expiry.time,
                 warningTime: expiry.warningTime)
         }
         for problem in problems(hasPeers: hasPeers) {
-            figures.append(InvalidCertificateFigures(reason: problem.description, isInUse: true))
+            stats.append(InvalidCertificateStats(reason: problem.description, isInUse: true))
         }
-        for reason in ignoredRevocationLists { figures.append(IgnoredCRLFigures(reason: reason)) }
+        for reason in ignoredRevocationLists { stats.append(IgnoredCRLStats(reason: reason)) }
         if let reloadFailure {
-            figures.append(InvalidCertificateFigures(reason: reloadFailure, isInUse: false))
+            stats.append(InvalidCertificateStats(reason: reloadFailure, isInUse: false))
         }
-        return figures
+        return stats
     }
 }

@@ -21,13 +21,13 @@ extension Store.Operation {
             "transaction: \(transaction.conditions.count) guards, \(transaction.then.count) or "
                 + "\(transaction.otherwise?.count ?? 0) operations"
         case .leasedPut(let key, let value, _, _, _): "put \(text(key)) (\(value.count) bytes) under a lease"
-        case .coordinate(.announce(let said)):
-            "broadcast \(said.body.count) bytes to all nodes on channel '\(said.channel)'"
+        case .coordinate(.announce(let announcement)):
+            "broadcast \(announcement.body.count) bytes to all nodes on channel '\(announcement.channel)'"
         case .coordinate(let command): "\(command)"
         case .typed(let type, let operation): "\(operation.summary) as \(type)"
         case .fenced(let fences, let operation):
             "\(operation.summary), if "
-                + fences.map { "\($0.seat.kind) '\($0.seat.name)' is held with \($0.token)" }
+                + fences.map { "\($0.lock.kind) '\($0.lock.name)' is held with \($0.token)" }
                 .joined(separator: " and ")
         }
     }

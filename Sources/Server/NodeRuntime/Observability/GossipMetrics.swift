@@ -7,7 +7,7 @@ import Telemetry
 /// The datagram and gossip membership metrics.
 struct GossipMetrics {
     private let datagrams: [Metrics.Counter]
-    private let refused: Metrics.Family
+    private let rejected: Metrics.Family
     private let events: Metrics.Family
     private let members: Metrics.Family
 
@@ -23,10 +23,10 @@ struct GossipMetrics {
             ),
             metrics.counter("parley_datagrams_received_total", help: "Datagrams received and accepted."),
         ]
-        refused = metrics.family(
+        rejected = metrics.family(
             "parley_datagrams_refused_total", .counter, help: "Datagrams received and dropped, by reason.",
             labels: ["reason"])
-        for reason in DatagramRefusal.allCases { _ = metrics.counter(in: refused, [reason.rawValue]) }
+        for reason in DatagramRejection.allCases { _ = metrics.counter(in: rejected, [reason.rawValue]) }
         events = metrics.family(
             "parley_membership_total", .counter,
             help: "Gossip membership events, by kind.", labels: ["event"])
@@ -38,8 +38,8 @@ struct GossipMetrics {
     func set(_ status: GossipStatus, in metrics: inout Metrics) {
         let counts = [status.datagrams.sent, status.datagrams.unsent, status.datagrams.received]
         for (counter, count) in zip(datagrams, counts) { metrics.set(counter, to: count) }
-        for (reason, count) in status.datagrams.refused {
-            metrics.set(metrics.counter(in: refused, [reason]), to: count)
+        for (reason, count) in status.datagrams.rejected {
+            metrics.set(metrics.counter(in: rejected, [reason]), to: count)
         }
         for (name, count) in status.counters.named {
             metrics.set(metrics.counter(in: events, [name]), to: count)
@@ -55,7 +55,7 @@ struct GossipMetrics {
 struct ClockMetrics {
     private let isWrong: Metrics.Gauge
     private let correction: Metrics.Gauge
-    private let refused: Metrics.Counter
+    private let rejected: Metrics.Counter
 
     init(_ metrics: inout Metrics) {
         isWrong = metrics.gauge(
@@ -64,14 +64,14 @@ struct ClockMetrics {
         correction = metrics.gauge(
             "parley_clock_correction_seconds",
             help: "Offset added to the machine's clock to match the majority's time.")
-        refused = metrics.counter(
+        rejected = metrics.counter(
             "parley_clock_refused_total",
             help: "Hybrid timestamps from peers that were rejected for being too far ahead.")
     }
 
-    func set(_ watch: ClockWatch, in metrics: inout Metrics) {
-        metrics.set(isWrong, to: watch.isWrong ? 1 : 0)
-        metrics.set(correction, to: Double(watch.correction) / 1_000_000)
-        metrics.set(refused, to: watch.refused)
+    func set(_ monitor: ClockMonitor, in metrics: inout Metrics) {
+        metrics.set(isWrong, to: monitor.isWrong ? 1 : 0)
+        metrics.set(correction, to: Double(monitor.correction) / 1_000_000)
+        metrics.set(rejected, to: monitor.rejectedCount)
     }
 }

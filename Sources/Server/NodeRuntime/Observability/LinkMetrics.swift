@@ -41,7 +41,7 @@ struct LinkMetrics {
         for (name, count) in [
             ("published", counters.published), ("delivered", counters.delivered),
             ("duplicate", counters.duplicates), ("expired", counters.expired), ("evicted", counters.evicted),
-            ("given_up", counters.givenUp), ("comparison", counters.comparisons),
+            ("given_up", counters.skipped), ("comparison", counters.comparisons),
             ("repair", counters.repairs), ("sent", counters.sent), ("malformed", counters.malformed),
             ("unknown", counters.unknownSenders + counters.unknownOrigins), ("stale", counters.stale),
         ] {
@@ -58,13 +58,13 @@ struct LinkMetrics {
     }
 
     func set(_ layer: LinkLayer, in metrics: inout Metrics) {
-        for rung in LinkRung.allCases {
+        for guarantee in DeliveryGuarantee.allCases {
             var sums: [String: UInt64] = [:]
             for link in layer.links.values {
-                for (name, count) in link.counters[rung].named { sums[name, default: 0] += count }
+                for (name, count) in link.counters[guarantee].named { sums[name, default: 0] += count }
             }
             for (name, count) in sums.sorted(by: { $0.key < $1.key }) {
-                metrics.set(metrics.counter(in: messages, [rung.name, name]), to: count)
+                metrics.set(metrics.counter(in: messages, [guarantee.name, name]), to: count)
             }
         }
         let links = layer.links.values.map(\.counters)
@@ -77,11 +77,14 @@ struct LinkMetrics {
         ] as [(String, UInt64)] {
             metrics.set(metrics.counter(in: payloads, [name]), to: count)
         }
-        let said = layer.broadcast.counters
+        let broadcastCounters = layer.broadcast.counters
         for (name, count) in [
-            ("broadcast", said.broadcast), ("relayed", said.relayed), ("delivered", said.delivered),
-            ("duplicate", said.duplicates), ("malformed", said.malformed), ("late", said.late),
-            ("forgotten", said.forgotten), ("overflow", said.overflows), ("skipped", said.skipped),
+            ("broadcast", broadcastCounters.broadcast), ("relayed", broadcastCounters.relayed),
+            ("delivered", broadcastCounters.delivered),
+            ("duplicate", broadcastCounters.duplicates), ("malformed", broadcastCounters.malformed),
+            ("late", broadcastCounters.late),
+            ("forgotten", broadcastCounters.evicted), ("overflow", broadcastCounters.overflows),
+            ("skipped", broadcastCounters.skipped),
         ] {
             metrics.set(metrics.counter(in: broadcasts, [name]), to: count)
         }

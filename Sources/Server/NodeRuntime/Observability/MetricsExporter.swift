@@ -15,11 +15,11 @@ final class MetricsExporter: EnvironmentAccess {
     private let waiters: Waiters
     private let outbox: Outbox
     private let auditTrail: AuditTrail
-    private let datagrams: Datagrams
+    private let datagrams: DatagramTransport
     private let http: HTTPTransport
     private let auditFile: AuditFile?
     private let faultControl: FaultControl?
-    private let serverSecrets: ServerSecrets?
+    private let serverSecrets: TLSCredentials?
     private let clocks: ClockService
     private let streamer: StreamManager
     private let watches: WatchManager
@@ -29,8 +29,9 @@ final class MetricsExporter: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, streams: Streams,
-        waiters: Waiters, outbox: Outbox, auditTrail: AuditTrail, datagrams: Datagrams, http: HTTPTransport,
-        auditFile: AuditFile?, faultControl: FaultControl?, serverSecrets: ServerSecrets?,
+        waiters: Waiters, outbox: Outbox, auditTrail: AuditTrail, datagrams: DatagramTransport,
+        http: HTTPTransport,
+        auditFile: AuditFile?, faultControl: FaultControl?, serverSecrets: TLSCredentials?,
         clocks: ClockService, streamer: StreamManager, watches: WatchManager,
         resources: ResourceLimitEnforcer, consistency: ConsistencyChecker, backups: BackupCoordinator
     ) {
@@ -55,18 +56,18 @@ final class MetricsExporter: EnvironmentAccess {
     }
 
     func exposition(of status: NodeStatus, openMetrics: Bool) -> [UInt8] {
-        metrics.note(watches.table, streams, streamer.lockStates)
-        metrics.note(clocks.wallClock)
-        metrics.note(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
-        metrics.note(resources.memoryBreakdown)
-        metrics.note(auditTrail, auditFile)
-        metrics.note(core.node.replica.keyspace.coordination)
-        metrics.note(datagrams.links, datagrams.events, outbox)
-        metrics.note(datagrams.status(roster, at: now))
-        if let faultControl { metrics.note(faultControl.table) }
-        if let serverSecrets { metrics.note(serverSecrets) }
-        if let schedule = backups.schedule { metrics.note(schedule, since: environment.startedAt, at: now) }
-        let sample = StatusMetrics.Look(
+        metrics.record(watches.table, streams, streamer.lockStates)
+        metrics.record(clocks.wallClock)
+        metrics.record(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
+        metrics.record(resources.memoryBreakdown)
+        metrics.record(auditTrail, auditFile)
+        metrics.record(core.node.replica.keyspace.coordination)
+        metrics.record(datagrams.links, datagrams.events, outbox)
+        metrics.record(datagrams.status(memberList, at: now))
+        if let faultControl { metrics.record(faultControl.table) }
+        if let serverSecrets { metrics.record(serverSecrets) }
+        if let schedule = backups.schedule { metrics.record(schedule, since: environment.startedAt, at: now) }
+        let sample = StatusMetrics.Sample(
             status: status, server: http.counters, connections: http.openConnections,
             connectionLimit: http.maxConnections, requests: core.pending.count, waiters: waiters.count)
         return metrics.exposition(openMetrics: openMetrics, sample)

@@ -19,7 +19,7 @@ final class NodeMetrics {
     private let durationFamily: Metrics.Family
     private var series: [RouteKey: Series] = [:]
     private let forwards: Metrics.Counter
-    private let peerRefusals: Metrics.Counter
+    private let peerRejections: Metrics.Counter
     private let syncs: Metrics.Histogram
     private let persists: Metrics.Counter
     private let entries: Metrics.Counter
@@ -34,14 +34,14 @@ final class NodeMetrics {
     private let audited: Metrics.Counter, auditLost: Metrics.Counter
     private let commits: Metrics.Histogram
     private let expiredLeases: Metrics.Counter
-    private let late: Metrics.Gauge
+    private let loopDelay: Metrics.Gauge
     private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
     private var status: StatusMetrics
     private let watches: WatchMetrics
     private let gossip: GossipMetrics
     private let clock: ClockMetrics
-    private let ladder: LinkMetrics
+    private let links: LinkMetrics
     private let state: StateMetrics
     private let memory: MemoryMetrics
     private let faults: FaultMetrics
@@ -55,10 +55,10 @@ final class NodeMetrics {
     var logBytes = 0
 
     /// The event loop delay above which a turn counts as late.
-    static let patience = Instant.Span.milliseconds(100)
+    static let delayThreshold = Instant.TimeAmount.milliseconds(100)
 
     private struct RouteKey: Hashable {
-        var route: RoutePlace?
+        var route: RouteIndex?
         var method: Method
         var status: Int
     }
@@ -78,7 +78,7 @@ final class NodeMetrics {
         forwards = metrics.counter(
             "parley_forwarded_total", help: "Writes of this node's clients that were forwarded to the leader."
         )
-        peerRefusals = metrics.counter(
+        peerRejections = metrics.counter(
             "parley_peer_refusals_total",
             help: "Message batches that a peer rejected, for example because it belongs to another cluster.")
         syncs = metrics.histogram(
@@ -114,7 +114,7 @@ final class NodeMetrics {
             bounds: Metrics.latencyBounds)
         expiredLeases = metrics.counter(
             "parley_leases_expired_total", help: "Leases that expired without being renewed.")
-        late = metrics.gauge(
+        loopDelay = metrics.gauge(
             in: metrics.family(
                 "parley_late_seconds_total", .total,
                 help: "Total event loop delay in seconds, counting only delays over 0.1 s."))
@@ -123,73 +123,73 @@ final class NodeMetrics {
         watches = WatchMetrics(&metrics)
         gossip = GossipMetrics(&metrics)
         clock = ClockMetrics(&metrics)
-        ladder = LinkMetrics(&metrics)
+        links = LinkMetrics(&metrics)
         state = StateMetrics(&metrics)
         memory = MemoryMetrics(&metrics)
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
         backups = BackupMetrics(&metrics)
         // Register the most common routes at startup, so that a rate query sees their first error.
-        for route in RoutePlace.all where Self.usual.contains(route.entry.pattern) {
+        for route in RouteIndex.all where Self.preregisteredRoutes.contains(route.entry.pattern) {
             _ = register(RouteKey(route: route, method: route.entry.method, status: 200))
         }
     }
 
-    private static let usual: Set<String> = ["/kv/{key...}", "/txn"]
+    private static let preregisteredRoutes: Set<String> = ["/kv/{key...}", "/txn"]
 
     /// Records the comparisons of states, and whether the node is out of service.
-    func note(_ figures: ConsistencyFigures, count: UInt64, _ reason: OutOfService?) {
-        consistency.set(figures, count: count, reason, in: &metrics)
+    func record(_ stats: ConsistencyStats, count: UInt64, _ reason: OutOfService?) {
+        consistency.set(stats, count: count, reason, in: &metrics)
     }
 
     /// Records the gossip membership metrics.
-    func note(_ status: GossipStatus) { gossip.set(status, in: &metrics) }
+    func record(_ status: GossipStatus) { gossip.set(status, in: &metrics) }
 
     /// Records the clock metrics.
-    func note(_ watch: ClockWatch) { clock.set(watch, in: &metrics) }
+    func record(_ monitor: ClockMonitor) { clock.set(monitor, in: &metrics) }
 
     /// Records the link, event and message metrics.
-    func note(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
-        ladder.set(layer, in: &metrics)
-        ladder.set(outbox, in: &metrics)
-        ladder.set(events, in: &metrics)
+    func record(_ layer: LinkLayer, _ events: EventLayer, _ outbox: Outbox) {
+        links.set(layer, in: &metrics)
+        links.set(outbox, in: &metrics)
+        links.set(events, in: &metrics)
     }
 
     /// Records the size of the coordination state and the process's resource usage.
-    func note(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
+    func record(_ coordination: Coordination) { state.set(coordination, in: &metrics) }
 
     /// Records the memory usage by category.
-    func note(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
+    func record(_ breakdown: MemoryBreakdown) { memory.set(breakdown, in: &metrics) }
 
     /// Records the watch metrics.
-    func note(_ table: WatchTable, _ streams: Streams, _ seats: SeatLines) {
-        watches.set(table, streams, seats, in: &metrics)
+    func record(_ table: WatchTable, _ streams: Streams, _ locks: LockStateCache) {
+        watches.set(table, streams, locks, in: &metrics)
     }
 
     /// Records the fault injection metrics.
-    func note(_ table: FaultTable) { faults.set(table, in: &metrics) }
+    func record(_ table: FaultTable) { faults.set(table, in: &metrics) }
 
     /// Records when certificates and CRLs expire.
-    func note(_ secrets: ServerSecrets) { certificates.set(secrets, in: &metrics) }
+    func record(_ secrets: TLSCredentials) { certificates.set(secrets, in: &metrics) }
 
     /// Records the scheduled backup metrics.
-    func note(_ clock: BackupClock, since start: Instant, at now: Instant) {
+    func record(_ clock: BackupScheduler, since start: Instant, at now: Instant) {
         backups.set(clock, since: start, at: now, in: &metrics)
     }
 
     /// Records the numbers of audit records written and lost.
-    func note(_ trail: AuditTrail, _ file: AuditFile?) {
-        metrics.set(audited, to: trail.placed)
+    func record(_ trail: AuditTrail, _ file: AuditFile?) {
+        metrics.set(audited, to: trail.lastPosition)
         metrics.set(auditLost, to: file?.lost ?? 0)
     }
 
     /// Records a request whose response was sent or has started.
-    func answered(_ request: RequestUnderWay, _ status: Int, at now: Instant) {
+    func recordResponse(_ request: InFlightRequest, _ status: Int, at now: Instant) {
         if status == 504 { metrics.increment(unknownOutcomes) }
-        let key = RouteKey(route: request.asked.route, method: request.asked.method, status: status)
+        let key = RouteKey(route: request.audited.route, method: request.audited.method, status: status)
         let series = self.series[key] ?? register(key)
         metrics.increment(series.count)
-        metrics.observe((now - request.began).seconds, in: series.duration)
+        metrics.observe((now - request.startedAt).seconds, in: series.duration)
     }
 
     private func register(_ key: RouteKey) -> Series {
@@ -206,14 +206,14 @@ final class NodeMetrics {
     }
 
     /// Counts writes that were forwarded to the leader.
-    func forwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
+    func recordForwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
 
     /// Counts a batch that a peer rejected.
-    func peerRefused() { metrics.increment(peerRefusals) }
+    func recordPeerRejection() { metrics.increment(peerRejections) }
 
     /// Counts entries submitted to the log and, on the leader, starts timing their commit.
-    func persisting(_ persist: Persist, leads: Bool, at now: Instant) {
-        if leads, timed == nil, let last = persist.entries.last { timed = (last.index, now) }
+    func recordPersist(_ persist: Persist, isLeader: Bool, at now: Instant) {
+        if isLeader, timed == nil, let last = persist.entries.last { timed = (last.index, now) }
         metrics.increment(persists)
         metrics.increment(entries, by: UInt64(persist.entries.count))
     }
@@ -222,22 +222,22 @@ final class NodeMetrics {
     var isTimingCommit: Bool { timed != nil }
 
     /// Ends the commit latency measurement if `index` includes its entry.
-    func committed(_ index: LogIndex, at now: Instant) {
+    func recordCommit(_ index: LogIndex, at now: Instant) {
         guard let entry = timed, entry.index <= index else { return }
         metrics.observe((now - entry.since).seconds, in: commits)
         timed = nil
     }
 
-    func synced(_ span: Instant.Span) { metrics.observe(span.seconds, in: syncs) }
+    func recordSync(_ span: Instant.TimeAmount) { metrics.observe(span.seconds, in: syncs) }
 
     /// Records an event loop delay.
-    func wasLate(by span: Instant.Span) { metrics.add(span.seconds, to: late) }
+    func recordDelay(by span: Instant.TimeAmount) { metrics.add(span.seconds, to: loopDelay) }
 
-    func stepped(_ step: CoordinationStep) {
+    func recordCoordination(_ step: CoordinationTransition) {
         if case .lease(_, .expired) = step { metrics.increment(expiredLeases) }
     }
 
-    func transitioned(_ transition: Transition) {
+    func recordTransition(_ transition: Transition) {
         timed = nil
         if transition.to == .candidate && transition.from != .candidate { metrics.increment(elections) }
         if let leader = transition.leader, leader != lastLeader {
@@ -247,18 +247,18 @@ final class NodeMetrics {
     }
 
     /// Counts a checkpoint that was found damaged when it was read for a peer.
-    func foundDamagedCheckpoint() { metrics.increment(checkpointDamages) }
+    func recordDamagedCheckpoint() { metrics.increment(checkpointDamages) }
 
-    func checkpointed(bytes: Int, took: Instant.Span) {
+    func recordCheckpoint(bytes: Int, duration: Instant.TimeAmount) {
         metrics.increment(checkpoints)
         metrics.set(checkpointBytes, to: bytes)
-        metrics.set(checkpointSeconds, to: took.seconds)
+        metrics.set(checkpointSeconds, to: duration.seconds)
     }
 
-    func peerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
+    func recordPeerBytes(_ count: Int) { metrics.increment(peerBytesSent, by: UInt64(count)) }
 
-    func exposition(openMetrics: Bool, _ look: StatusMetrics.Look) -> [UInt8] {
-        status.set(look, in: &metrics)
+    func exposition(openMetrics: Bool, _ sample: StatusMetrics.Sample) -> [UInt8] {
+        status.set(sample, in: &metrics)
         return metrics.exposition(openMetrics ? .openMetrics : .prometheus)
     }
 }

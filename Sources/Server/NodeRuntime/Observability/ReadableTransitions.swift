@@ -3,26 +3,26 @@ import Store
 import WatchProtocol
 
 /// The transitions that one caller may read, filtered by its permissions at the time each chunk is sent.
-final class ReadableTransitions: FollowedLog {
+final class ReadableTransitions: StreamableLog {
     static let topic = StreamTopic.transitions
 
-    private let trail: TransitionTrail
+    private let log: TransitionLog
     /// Returns nil while authentication is off.
-    private let judge: () -> Judge?
+    private let authorizer: () -> Authorizer?
 
-    init(_ trail: TransitionTrail, judge: @escaping () -> Judge?) {
-        (self.trail, self.judge) = (trail, judge)
+    init(_ log: TransitionLog, authorizer: @escaping () -> Authorizer?) {
+        (self.log, self.authorizer) = (log, authorizer)
     }
 
-    var placed: UInt64 { trail.placed }
+    var lastPosition: UInt64 { log.placed }
 
-    func dropped(_ query: TransitionQuery) -> UInt64 { trail.dropped(query) }
+    func dropped(_ query: TransitionQuery) -> UInt64 { log.dropped(query) }
 
-    func piece(
-        _ query: TransitionQuery, after place: UInt64, most: Int, bytes: Int, _ format: WatchFormat,
-        _ api: NativeAPI
-    ) -> LogPiece {
-        let found = trail.records(query, after: place, most: most, readBy: judge())
-        return LogPiece(found, upTo: placed, bytes: bytes, \.id) { api.line(of: $0, format) }
+    func chunk(
+        _ query: TransitionQuery, after index: UInt64, limit: Int, bytes: Int, _ format: WatchFormat,
+        _ api: HTTPAPI
+    ) -> LogChunk {
+        let found = log.records(query, after: index, limit: limit, readBy: authorizer())
+        return LogChunk(found, upTo: lastPosition, bytes: bytes, \.id) { api.line(of: $0, format) }
     }
 }

@@ -7,7 +7,7 @@ import Replication
 final class ReplicaLagTracker: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private var copies = CopyWatch()
+    private var copies = ReplicaLagMonitor()
 
     init(environment: NodeEnvironment, core: ReplicaCore) {
         self.environment = environment
@@ -15,18 +15,18 @@ final class ReplicaLagTracker: EnvironmentAccess {
     }
 
     /// The current view of the followers; empty unless this node leads.
-    func refresh() -> CopyWatch {
-        copies.look(at: core.node.replica.raft.peers, commit: core.node.replica.raft.commit, now: now)
+    func refresh() -> ReplicaLagMonitor {
+        copies.update(at: core.node.replica.raft.peers, commit: core.node.replica.raft.commit, now: now)
         return copies
     }
 
-    func recordStatus(_ query: [UInt8], from peer: NodeID) { copies.hear(query, from: peer, at: now) }
+    func recordStatus(_ query: [UInt8], from peer: NodeID) { copies.recordReport(query, from: peer, at: now) }
 
-    var reportedByPeers: Set<NodeID> { copies.saidToBeLate(at: now) }
+    var reportedByPeers: Set<NodeID> { copies.reportedLagging(at: now) }
 
     /// The nodes that are lagging or have no vote, as far as this node knows.
     var laggingNodes: Set<NodeID> {
-        let lagging = copies.late.union(reportedByPeers)
-        return core.eligibility.founding == nil ? lagging : lagging.union([roster.own])
+        let lagging = copies.lagging.union(reportedByPeers)
+        return core.eligibility.bootstrap == nil ? lagging : lagging.union([memberList.localID])
     }
 }

@@ -12,7 +12,7 @@ final class RequestTracer: LoopComponent {
     /// The traced requests in flight.
     private var traced: [RequestHandle: TracedRequest] = [:]
     /// Generates this node's span IDs.
-    private var spans = SeededGenerator(seed: Entropy.seed())
+    private var spans = SeededRandom(seed: Entropy.seed())
     /// When a traced request last caused a warning.
     private var lastWarning = Instant.zero
 
@@ -26,7 +26,7 @@ final class RequestTracer: LoopComponent {
 
     func nextSpanID() -> UInt64 { spans.next() }
 
-    func begin(_ trace: TraceContext, method: HTTP.Method, route: RoutePlace?, on handle: RequestHandle) {
+    func begin(_ trace: TraceContext, method: HTTP.Method, route: RouteIndex?, on handle: RequestHandle) {
         traced[handle] = TracedRequest(trace, span: nextSpanID(), method: method, route: route, began: now)
     }
 
@@ -36,39 +36,39 @@ final class RequestTracer: LoopComponent {
     func markParked(_ handle: RequestHandle) { traced[handle]?.isHeld = true }
 
     /// Logs the delivery of a traced message, and returns the message with this node's span.
-    func logDelivery(of message: Note) -> Note {
+    func logDelivery(of message: InboxMessage) -> InboxMessage {
         guard let trace = message.trace else { return message }
         var message = message
         let span = trace.child(nextSpanID())
         message.trace = span
-        let kind = RequestNews.Deed.delivered(from: message.sender, channel: message.channel)
-        report(.request(RequestNews(deed: kind, trace: span, parent: trace.span, requestID: "\(message.id)")))
+        let kind = TraceEvent.Kind.delivered(from: message.sender, channel: message.channel)
+        report(.request(TraceEvent(kind: kind, trace: span, parent: trace.span, requestID: "\(message.id)")))
         return message
     }
 
     /// The minimum time between warnings about traced requests, so that clients cannot flood the log.
-    private static var minWarningInterval: Instant.Span { .milliseconds(10) }
+    private static var minWarningInterval: Instant.TimeAmount { .milliseconds(10) }
 
     /// Adds the trace to a traced request's response and logs the result.
-    func endTrace(of handle: RequestHandle, _ response: inout Response, using native: NativeAPI) {
+    func endTrace(of handle: RequestHandle, _ response: inout Response, using native: HTTPAPI) {
         guard !traced.isEmpty, let request = traced.removeValue(forKey: handle) else { return }
         native.add(request.trace, to: &response)
         let id = response.fieldText("Parley-Request-Id")
-        var event = request.news(
+        var event = request.event(
             status: response.status, problem: response.problem, requestID: id, at: Clock.now())
-        if event.isTrouble {
-            event.isTrouble = now - lastWarning >= Self.minWarningInterval
-            if event.isTrouble { lastWarning = now }
+        if event.isWarning {
+            event.isWarning = now - lastWarning >= Self.minWarningInterval
+            if event.isWarning { lastWarning = now }
         }
         report(.request(event))
     }
 
     /// Logs that this node, as leader, accepted or rejected a traced write from a follower.
     func logForwardedWrite(
-        _ id: RequestID, _ trace: TraceContext, from peer: NodeID, _ reason: ForwardRefusal.Reason?
+        _ id: RequestID, _ trace: TraceContext, from peer: NodeID, _ reason: ForwardRejection.Reason?
     ) {
-        let kind = RequestNews.Deed.tookWrite(from: name(of: peer), refusal: reason.map { "\($0)" })
+        let kind = TraceEvent.Kind.forwardedWrite(from: name(of: peer), rejection: reason.map { "\($0)" })
         let own = trace.child(nextSpanID())
-        report(.request(RequestNews(deed: kind, trace: own, parent: trace.span, requestID: "\(id)")))
+        report(.request(TraceEvent(kind: kind, trace: own, parent: trace.span, requestID: "\(id)")))
     }
 }

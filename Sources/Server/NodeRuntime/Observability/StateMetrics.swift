@@ -19,7 +19,7 @@ struct StateMetrics {
             labels: ["kind"])
         var totals: [Metrics.Gauge] = []
         for total in Keyspace().coordination.totals {
-            totals.append(metrics.gauge("parley_\(total.name)", help: total.words))
+            totals.append(metrics.gauge("parley_\(total.name)", help: total.help))
         }
         self.totals = totals
         processorSeconds = metrics.gauge(
@@ -35,16 +35,16 @@ struct StateMetrics {
         for state in TaskState.allCases {
             metrics.set(metrics.gauge(in: tasks, ["\(state)"]), to: coordination.taskCounts[state])
         }
-        for kind in SeatKind.allCases {
-            let seats = coordination.seats(of: kind)
-            metrics.set(metrics.gauge(in: holders, ["\(kind)"]), to: seats.holders)
-            metrics.set(metrics.gauge(in: waiters, ["\(kind)"]), to: seats.waiters)
+        for kind in LockKind.allCases {
+            let locks = coordination.lockCounts(of: kind)
+            metrics.set(metrics.gauge(in: holders, ["\(kind)"]), to: locks.holders)
+            metrics.set(metrics.gauge(in: waiters, ["\(kind)"]), to: locks.waiters)
         }
         for (gauge, total) in zip(totals, coordination.totals) { metrics.set(gauge, to: total.count) }
-        let use = ProcessUse.now()
-        metrics.set(processorSeconds, to: use.processorSeconds)
-        metrics.set(descriptors, to: use.descriptors)
-        metrics.set(descriptorLimit, to: use.descriptorLimit)
-        metrics.set(residentBytes, to: use.residentBytes)
+        let usage = ProcessUsage.now()
+        metrics.set(processorSeconds, to: usage.cpuSeconds)
+        metrics.set(descriptors, to: usage.descriptors)
+        metrics.set(descriptorLimit, to: usage.descriptorLimit)
+        metrics.set(residentBytes, to: usage.residentBytes)
     }
 }

@@ -7,7 +7,7 @@ import Telemetry
 /// The metrics of a node's state and its HTTP server.
 struct StatusMetrics {
     /// The values from which the metrics are computed.
-    struct Look {
+    struct Sample {
         var status: NodeStatus
         var server: HTTPServer.Counters
         /// The number of open connections, and their limit.
@@ -16,9 +16,9 @@ struct StatusMetrics {
         var requests, waiters: Int
     }
 
-    private typealias Figure = (name: String, help: String, value: @Sendable (Look) -> Double)
+    private typealias Definition = (name: String, help: String, value: @Sendable (Sample) -> Double)
 
-    private static let figures: [Figure] = [
+    private static let definitions: [Definition] = [
         ("parley_raft_term", "The node's term.", { Double($0.status.term.rawValue) }),
         ("parley_raft_is_leader", "1 if this node is the leader.", { $0.status.role == .leader ? 1 : 0 }),
         ("parley_raft_has_leader", "1 if this node knows a leader.", { $0.status.leader == nil ? 0 : 1 }),
@@ -28,7 +28,7 @@ struct StatusMetrics {
         ("parley_voters", "Voting members.", { Double($0.status.voters.count) }),
         (
             "parley_voters_alive", "Voting members that are reachable from this node.",
-            { Double($0.status.livingVoters) }
+            { Double($0.status.liveVoterCount) }
         ),
         (
             "parley_fault_tolerance",
@@ -52,14 +52,14 @@ struct StatusMetrics {
         (
             "parley_http_connections_refused_total",
             "Connections rejected because the connection limit was reached.",
-            { Double($0.server.refused) }
+            { Double($0.server.rejected) }
         ),
         ("parley_requests_pending", "Requests that wait for the replica.", { Double($0.requests) }),
         (
             "parley_waiters", "Requests that wait for an event, such as long polls and lock waits.",
             { Double($0.waiters) }
         ),
-        ("parley_storage_short", "1 if the disk is full.", { $0.status.isShortOfSpace ? 1 : 0 }),
+        ("parley_storage_short", "1 if the disk is full.", { $0.status.isLowOnDiskSpace ? 1 : 0 }),
         (
             "parley_memory_short", "1 if a node has too little memory to accept writes that add data.",
             { $0.status.checks.contains { $0.name == "memory" && !$0.isPassing } ? 1 : 0 }
@@ -94,7 +94,7 @@ struct StatusMetrics {
 
     init(_ metrics: inout Metrics) {
         var gauges: [Metrics.Gauge] = []
-        for (name, help, _) in Self.figures {
+        for (name, help, _) in Self.definitions {
             let kind: Metrics.Kind = name.hasSuffix("_total") ? .total : .gauge
             gauges.append(metrics.gauge(in: metrics.family(name, kind, help: help)))
         }
@@ -102,9 +102,11 @@ struct StatusMetrics {
         peers = PeerMetrics(&metrics)
     }
 
-    mutating func set(_ look: Look, in metrics: inout Metrics) {
-        for (gauge, figure) in zip(gauges, Self.figures) { metrics.set(gauge, to: figure.value(look)) }
-        peers.set(look.status, in: &metrics)
+    mutating func set(_ sample: Sample, in metrics: inout Metrics) {
+        for (gauge, definition) in zip(gauges, Self.definitions) {
+            metrics.set(gauge, to: definition.value(sample))
+        }
+        peers.set(sample.status, in: &metrics)
     }
 }
 
@@ -123,12 +125,12 @@ private struct PeerMetrics {
         received = family("parley_peer_messages_received_total", .total, "Messages received, by peer.")
         failed = family(
             "parley_peer_requests_failed_total", .total, "Requests that got no response, by peer.")
-        func former(_ name: String) -> Metrics.Family {
+        func legacyFamily(_ name: String) -> Metrics.Family {
             family(name, .gauge, "The same as \(name)_total.")
         }
-        oldSent = former("parley_peer_messages_sent")
-        oldReceived = former("parley_peer_messages_received")
-        oldFailed = former("parley_peer_requests_failed")
+        oldSent = legacyFamily("parley_peer_messages_sent")
+        oldReceived = legacyFamily("parley_peer_messages_received")
+        oldFailed = legacyFamily("parley_peer_requests_failed")
         roundTrip = family(
             "parley_peer_rtt_seconds", .gauge, "Smoothed round-trip time of a request, by peer.")
         lag = family(
@@ -163,7 +165,7 @@ private struct PeerMetrics {
     }
 }
 
-extension Instant.Span {
+extension Instant.TimeAmount {
     /// The duration in seconds.
     var seconds: Double { Double(nanoseconds) / 1e9 }
 }

@@ -13,7 +13,7 @@ final class StatusReporter: EnvironmentAccess {
     private let core: ReplicaCore
     private let metrics: NodeMetrics
     private let inboxes: Inboxes
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let quorum: QuorumMonitor
@@ -23,7 +23,8 @@ final class StatusReporter: EnvironmentAccess {
     private let serviceState: OutOfServiceHandler
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes, gate: Gate,
+        environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
+        gate: ConnectionAdmission,
         faultControl: FaultControl?, lagTracker: ReplicaLagTracker, quorum: QuorumMonitor,
         clocks: ClockService, formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer,
         serviceState: OutOfServiceHandler
@@ -47,7 +48,8 @@ final class StatusReporter: EnvironmentAccess {
         var laggingNodes = lagTracker.laggingNodes
         if isPlanted(.behindPassesForWell) { laggingNodes = [] }
         var status = NodeView(
-            node: core.node, configuration: configuration, roster: roster, leaderHint: core.leaderHint,
+            node: core.node, configuration: configuration, memberList: memberList,
+            leaderHint: core.leaderHint,
             now: now,
             isClockWrong: clocks.wallClock.isWrong, isStopping: environment.isStopping,
             missingVote: core.missingVote,
@@ -57,7 +59,7 @@ final class StatusReporter: EnvironmentAccess {
         ).status(
             leaderSince: core.leaderSince, startedAt: environment.startedAt, logBytes: metrics.logBytes,
             inboxDepth: inboxes[configuration.name].messages.count,
-            faults: faultControl?.status(roster, at: now, wall: wall))
+            faults: faultControl?.status(memberList, at: now, wall: wall))
         status.quorumFailure = quorum.failureReason
         for (index, check) in status.checks.enumerated() where !check.isPassing {
             guard ["leader", "current"].contains(check.name), let reason = status.quorumFailure else {
@@ -68,9 +70,9 @@ final class StatusReporter: EnvironmentAccess {
         status.memoryBytes = resources.usedMemory
         status.checks.insert(serviceState.readinessCheck, at: 1)
         status.memoryLimit = environment.memoryBudget.limit
-        status.holdingLevelBack = formatLevels.blockingMembers
-        gate.ask(forUsers: core.node.replica.keyspace.access.isEnabled)
-        status.notes = gate.notes
+        status.membersBlockingUpgrade = formatLevels.blockingMembers
+        gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
+        status.warnings = gate.securityWarnings
         for (index, link) in core.node.links.enumerated() {
             guard let member = status.members.firstIndex(where: { $0.id == link.id }) else { continue }
             status.members[member].version = formatLevels.levels[index]?.version
@@ -91,8 +93,8 @@ final class StatusReporter: EnvironmentAccess {
 private struct NodeView {
     let node: Node
     let configuration: NodeConfiguration
-    let roster: Roster
-    let leaderHint: AnswerContext.Leader?
+    let memberList: MemberList
+    let leaderHint: ResponseContext.Leader?
     let now: Instant
     let isClockWrong: Bool
     let isStopping: Bool
@@ -101,8 +103,8 @@ private struct NodeView {
     /// Whether the node was removed from the cluster.
     let isRemoved: Bool
     /// Why writes that add data are rejected; nil if they are accepted.
-    let shortage: Shortage?
-    let copies: CopyWatch
+    let shortage: ResourcePressure?
+    let copies: ReplicaLagMonitor
     /// The nodes that are lagging or have no vote.
     let late: Set<NodeID>
 
@@ -113,13 +115,13 @@ private struct NodeView {
         let raft = node.replica.raft
         let keyspace = node.replica.keyspace
         var status = NodeStatus()
-        status.id = roster.own
-        status.clusterID = roster.cluster
+        status.id = memberList.localID
+        status.clusterID = memberList.cluster
         status.historyID = keyspace.historyID
         status.level = keyspace.agreedLevel
         status.role = role(raft.role)
         status.term = raft.term
-        status.votedFor = raft.vote.flatMap { roster.member($0)?.name }
+        status.votedFor = raft.vote.flatMap { memberList.member($0)?.name }
         status.leader = leaderHint
         status.leaderSince = leaderSince
         status.uptime = now - startedAt
@@ -135,13 +137,13 @@ private struct NodeView {
         status.logicalBytes = keyspace.logicalBytes
         status.logBytes = logBytes
         status.lag = raft.isReady ? .zero : now - (node.replica.currentAsOf ?? startedAt)
-        status.isShortOfSpace = node.replica.isShortOfSpace
+        status.isLowOnDiskSpace = node.replica.isShortOfSpace
         status.isShuttingDown = isStopping
         status.heartbeatInterval = configuration.heartbeat
-        status.electionTimeoutLeast = configuration.electionTimeout
-        status.electionTimeoutMost = configuration.electionTimeout * 2
+        status.minElectionTimeout = configuration.electionTimeout
+        status.maxElectionTimeout = configuration.electionTimeout * 2
         status.deadlineIn = raft.deadline == .never ? nil : raft.deadline - now
-        status.transferTarget = raft.transferTarget.flatMap { roster.member($0)?.name }
+        status.transferTarget = raft.transferTarget.flatMap { memberList.member($0)?.name }
         status.voters = names(raft.configuration.voters)
         status.outgoingVoters = names(raft.configuration.outgoing)
         status.learners = names(raft.configuration.learners)
@@ -153,32 +155,33 @@ private struct NodeView {
         return status
     }
 
-    private func names(_ nodes: [NodeID]) -> [String] { nodes.map { roster.member($0)?.name ?? "\($0)" } }
+    private func names(_ nodes: [NodeID]) -> [String] { nodes.map { memberList.member($0)?.name ?? "\($0)" } }
 
     private func role(_ role: Role) -> NodeStatus.Role {
         switch role {
         case .leader: .leader
         case .candidate, .preCandidate: .candidate
         case .follower:
-            missingVote == nil && node.replica.raft.configuration.isVoter(roster.own) ? .follower : .learner
+            missingVote == nil && node.replica.raft.configuration.isVoter(memberList.localID)
+                ? .follower : .learner
         }
     }
 
     private func members() -> [NodeStatus.Member] {
         let progress = node.replica.raft.peers
         let agreed = node.replica.keyspace.memberList.all
-        return roster.members.map { known in
+        return memberList.members.map { known in
             var member = NodeStatus.Member(
                 name: known.name, id: known.id, url: known.clientURL, peerURL: known.url)
             member.role = node.replica.raft.configuration.isVoter(known.id) ? .voter : .learner
-            let wanted = agreed.first { $0.id == known.id }?.part.wanted
-            if wanted != member.role.rawValue { member.wanted = wanted }
+            let wanted = agreed.first { $0.id == known.id }?.role.targetRoleName
+            if wanted != member.role.rawValue { member.targetRole = wanted }
             if known.name == leaderHint?.name {
                 member.state = .leader
             } else if member.role == .learner {
                 member.state = .learner
             }
-            if known.id == roster.own {
+            if known.id == memberList.localID {
                 member.state = role(node.replica.raft.role)
                 member.version = parleyVersion
                 member.lastContact = .zero
@@ -191,9 +194,9 @@ private struct NodeView {
                 return member
             }
             member.isBehind = late.contains(known.id)
-            if let index = node.linkPlace(known.id) {
+            if let index = node.linkIndex(known.id) {
                 member.roundTrip = node.links[index].roundTrip
-                member.lastContact = node.links[index].lastHeard.map { now - $0 }
+                member.lastContact = node.links[index].lastContact.map { now - $0 }
                 member.alive = aliveness(of: node.links[index])
             }
             if let view = progress.first(where: { $0.id == known.id }), node.replica.raft.role == .leader {
@@ -208,17 +211,17 @@ private struct NodeView {
 
     /// A peer is suspect after two minimum election timeouts of silence, and dead after six. Followers rarely
     /// contact each other, so between them only failed requests count.
-    private func aliveness(of link: PeerLink) -> NodeStatus.Member.Alive {
-        let hears = node.replica.raft.role == .leader || roster.name(of: link.id) == leaderHint?.name
-        guard hears || link.isFailing else { return .alive }
-        guard let heard = link.lastHeard else { return link.isFailing ? .dead : .suspect }
-        let silence = now - heard
+    private func aliveness(of link: PeerLink) -> NodeStatus.Member.Liveness {
+        let hasContact = node.replica.raft.role == .leader || memberList.name(of: link.id) == leaderHint?.name
+        guard hasContact || link.isFailing else { return .alive }
+        guard let lastHeard = link.lastContact else { return link.isFailing ? .dead : .suspect }
+        let silence = now - lastHeard
         if silence > configuration.electionTimeout * 6 { return .dead }
         return silence > configuration.electionTimeout * 2 ? .suspect : .alive
     }
 
     private func view(of link: PeerLink) -> NodeStatus.Peer {
-        var view = NodeStatus.Peer(name: roster.name(of: link.id), state: link.isFailing ? "down" : "up")
+        var view = NodeStatus.Peer(name: memberList.name(of: link.id), state: link.isFailing ? "down" : "up")
         view.roundTrip = link.roundTrip
         view.sent = link.sent
         view.received = link.received
@@ -242,7 +245,7 @@ private struct NodeView {
                 reason: node.replica.isStalled ? "the disk is not responding" : "the disk is full"),
             .init(
                 name: "memory", probes: [], isPassing: shortage?.kind != .memory,
-                reason: shortage?.words ?? "there is enough memory"),
+                reason: shortage?.message ?? "there is enough memory"),
             .init(
                 name: "member", probes: [.readyz], isPassing: !isRemoved,
                 reason: "it was removed from the cluster"),

@@ -11,19 +11,19 @@ import Replication
 /// A request in flight that carries a trace context.
 struct TracedRequest {
     /// A request that takes longer counts as slow, unless the client asked to wait.
-    static let slow = Instant.Span.seconds(1)
+    static let slowThreshold = Instant.TimeAmount.seconds(1)
 
     /// The trace, with this node's span.
     let trace: TraceContext
     /// The caller's span.
     let parent: UInt64
     let method: HTTP.Method
-    let route: RoutePlace?
+    let route: RouteIndex?
     let began: Instant
     /// Whether the request waits, or has waited, for an event.
     var isHeld = false
 
-    init(_ trace: TraceContext, span: UInt64, method: HTTP.Method, route: RoutePlace?, began: Instant) {
+    init(_ trace: TraceContext, span: UInt64, method: HTTP.Method, route: RouteIndex?, began: Instant) {
         self.trace = trace.child(span)
         parent = trace.span
         self.method = method
@@ -33,16 +33,16 @@ struct TracedRequest {
 
     /// Returns the log event for the response. It is a warning if the request failed on the server or was
     /// slow.
-    func news(
+    func event(
         status: Int, problem: ProblemCode? = nil, requestID: String?, at now: Instant
-    ) -> RequestNews {
-        let took = now - began
-        let deed = RequestNews.Deed.answered(
+    ) -> TraceEvent {
+        let duration = now - began
+        let kind = TraceEvent.Kind.responded(
             method: method.name.description, route: route?.entry.pattern ?? "none", status: status,
-            problem: problem?.name, took: took)
+            problem: problem?.name, duration: duration)
         let failed = status >= 500 && status != 501
-        return RequestNews(
-            deed: deed, trace: trace, parent: parent, requestID: requestID,
-            isTrouble: failed || (took >= Self.slow && !isHeld))
+        return TraceEvent(
+            kind: kind, trace: trace, parent: parent, requestID: requestID,
+            isWarning: failed || (duration >= Self.slowThreshold && !isHeld))
     }
 }

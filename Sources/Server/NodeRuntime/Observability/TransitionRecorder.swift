@@ -14,14 +14,14 @@ final class TransitionRecorder: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let streams: Streams
-    private let trail: TransitionTrail
+    private let trail: TransitionLog
     private let clocks: ClockService
     private let responder: Responder
     private let permissions: PermissionChecker
     private let streamer: StreamManager
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, streams: Streams, trail: TransitionTrail,
+        environment: NodeEnvironment, core: ReplicaCore, streams: Streams, trail: TransitionLog,
         clocks: ClockService, responder: Responder, permissions: PermissionChecker, streamer: StreamManager
     ) {
         self.environment = environment
@@ -35,55 +35,56 @@ final class TransitionRecorder: EnvironmentAccess {
     }
 
     /// Records a transition.
-    func record(_ step: TransitionTrail.Step) {
-        trail.note(step, time: wall, hybrid: clocks.departure())
-        streams.stir(.transitions)
+    func record(_ step: TransitionLog.Step) {
+        trail.add(step, time: wall, hybrid: clocks.departure())
+        streams.wake(.transitions)
     }
 
     /// Records a transition of the replicated state, with the permission required to read its subject.
-    func record(_ step: CoordinationStep) {
-        var entry = TransitionTrail.Step(step)
-        entry.need =
+    func record(_ step: CoordinationTransition) {
+        var entry = TransitionLog.Step(step)
+        entry.requiredPermission =
             switch step {
-            case .lease(let id, _): Need(.read, .leases, id)
-            case .seat(let seat, _, _, _, _, _): Need(.read, seat.kind.things, seat.name)
+            case .lease(let id, _): RequiredPermission(.read, .leases, id)
+            case .lock(let lock, _, _, _, _, _): RequiredPermission(.read, lock.kind.resourceKind, lock.name)
             case .task(let id, _, _, _, _, _): permissionToRead(id)
-            case .part: Need(.read, .jobs)
-            case .member(let group, _, _, _, _): Need(.read, .groups, group)
+            case .part: RequiredPermission(.read, .jobs)
+            case .member(let group, _, _, _, _): RequiredPermission(.read, .groups, group)
             }
         record(entry)
     }
 
     /// The task's kind is looked up only if there are users. Without it, the transition requires permission
     /// to read all tasks.
-    private func permissionToRead(_ task: TaskID) -> Need {
+    private func permissionToRead(_ task: TaskID) -> RequiredPermission {
         let kind =
-            core.node.replica.keyspace.access.isFounded ? core.node.replica.keyspace.task(task)?.kind : nil
-        return kind.map { Need(.read, .tasks, $0) } ?? Need(.read, .tasks)
+            core.node.replica.keyspace.access.isBootstrapped
+            ? core.node.replica.keyspace.task(task)?.kind : nil
+        return kind.map { RequiredPermission(.read, .tasks, $0) } ?? RequiredPermission(.read, .tasks)
     }
 
     func stream(_ plan: TransitionPlan, on handle: RequestHandle) {
         let readable = ReadableTransitions(trail) { [unowned self] in permissions.reader(on: handle) }
         let source = LogSource(
-            readable, plan.query, after: trail.place(after: plan.query.after), plan.format,
+            readable, plan.query, after: trail.position(after: plan.query.after), plan.format,
             responder.nativeAPI)
         streamer.begin(
             source, responder.nativeAPI.transitionStream(of: plan, context: core.responseContext()),
-            limit: plan.most, wait: plan.wait,
+            limit: plan.maximum, wait: plan.wait,
             plan.traits, on: handle)
     }
 }
 
-extension TransitionTrail.Step {
+extension TransitionLog.Step {
     /// Converts a transition of a lease, lock, task, job part or group member.
-    init(_ step: CoordinationStep) {
+    init(_ step: CoordinationTransition) {
         switch step {
         case .lease(let id, let cause):
             self.init(
                 .lease, of: id, from: cause == .granted ? .absent : .running,
                 to: cause == .granted ? .running : .absent, cause)
-        case .seat(let seat, let owner, let token, let from, let to, let cause):
-            self.init(.seats[seat.kind] ?? .seat(seat.kind), of: seat.name, from: from, to: to, cause)
+        case .lock(let lock, let owner, let token, let from, let to, let cause):
+            self.init(.locks[lock.kind] ?? .lock(lock.kind), of: lock.name, from: from, to: to, cause)
             if !owner.isEmpty { details.append(("owner", .text(owner))) }
             if token > 0 { details.append(("token", .number(token))) }
         case .task(let id, let worker, let token, let from, let to, let cause):
@@ -103,5 +104,5 @@ extension TransitionTrail.Step {
 
 extension AlgorithmSpecification {
     /// Cached, because every lock transition needs one.
-    static let seats = Dictionary(uniqueKeysWithValues: SeatKind.allCases.map { ($0, seat($0)) })
+    static let locks = Dictionary(uniqueKeysWithValues: LockKind.allCases.map { ($0, lock($0)) })
 }

@@ -6,14 +6,14 @@ import Watches
 struct WatchMetrics {
     private let watchers: Metrics.Gauge
     private let behind: Metrics.Gauge
-    private let seatWatchers: Metrics.Gauge
+    private let lockWatchers: Metrics.Gauge
     private let counters: [Metrics.Counter]
 
     init(_ metrics: inout Metrics) {
         watchers = metrics.gauge("parley_watchers", help: "Open watches.")
         behind = metrics.gauge(
             "parley_watchers_behind", help: "Open watches that are catching up from the history.")
-        seatWatchers = metrics.gauge(
+        lockWatchers = metrics.gauge(
             "parley_claim_watchers", help: "Open watches of locks and elections.")
         counters = [
             metrics.counter("parley_watch_begun_total", help: "Watches started."),
@@ -39,15 +39,15 @@ struct WatchMetrics {
     }
 
     func set(
-        _ watches: WatchTable, _ streams: Streams, _ seats: SeatLines, in metrics: inout Metrics
+        _ watches: WatchTable, _ streams: Streams, _ locks: LockStateCache, in metrics: inout Metrics
     ) {
         metrics.set(watchers, to: watches.count)
-        metrics.set(behind, to: watches.behind)
-        metrics.set(seatWatchers, to: streams.count(of: .seat))
+        metrics.set(behind, to: watches.unsyncedCount)
+        metrics.set(lockWatchers, to: streams.count(of: .lock))
         let values = [
-            watches.counters.begun, watches.counters.pieces, watches.counters.written,
-            watches.counters.fellBehind, watches.counters.compacted, seats.told, seats.written,
-            streams.passedOver[.seat] ?? 0,
+            watches.counters.opened, watches.counters.chunks, watches.counters.written,
+            watches.counters.fellBehind, watches.counters.compacted, locks.sentCount, locks.encodedCount,
+            streams.skipCounts[.lock] ?? 0,
         ]
         for (counter, value) in zip(counters, values) { metrics.set(counter, to: value) }
     }

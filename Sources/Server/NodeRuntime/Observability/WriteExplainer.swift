@@ -12,7 +12,7 @@ final class WriteExplainer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     /// The timings of the writes in flight that asked for an explanation.
-    private var writeTimes = WriteTimes()
+    private var writeTimes = WriteTimings()
     /// When the final phase of the last turn started. Updated only while writes are being timed.
     private var turnEnd = Instant.zero
 
@@ -23,7 +23,7 @@ final class WriteExplainer: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.afterEffects) { [self] in
-            if !writeTimes.isEmpty { writeTimes.noteCommit(core.node.replica.raft.commit, at: turnEnd) }
+            if !writeTimes.isEmpty { writeTimes.recordCommit(core.node.replica.raft.commit, at: turnEnd) }
         }
     }
 
@@ -32,24 +32,24 @@ final class WriteExplainer: LoopComponent {
     func recordTurnEnd() { if !writeTimes.isEmpty { turnEnd = Clock.now() } }
 
     func recordPersist(_ persist: Persist, isLeader: Bool) {
-        if !writeTimes.isEmpty { writeTimes.notePersist(persist, leads: isLeader, at: Clock.now()) }
+        if !writeTimes.isEmpty { writeTimes.recordPersist(persist, isLeader: isLeader, at: Clock.now()) }
     }
 
     func recordForward(_ forward: Forward) {
-        if !writeTimes.isEmpty { writeTimes.noteForward(forward, at: Clock.now()) }
+        if !writeTimes.isEmpty { writeTimes.recordForward(forward, at: Clock.now()) }
     }
 
     func recordDurable(_ sequence: UInt64) {
-        if !writeTimes.isEmpty { writeTimes.noteDurable(sequence, at: now) }
+        if !writeTimes.isEmpty { writeTimes.recordDurable(sequence, at: now) }
     }
 
     /// The stages that a write passed before it failed.
-    func explanation(ofFailed id: RequestID) -> AnswerContext.Explanation? {
+    func explanation(ofFailed id: RequestID) -> ResponseContext.Explanation? {
         writeTimes.finish(id).map { .init(stages: $0.stages(committed: nil, answered: Clock.now())) }
     }
 
     /// Returns the node state for the response to a write.
-    func writeContext(_ plan: WritePlan, _ id: RequestID) -> AnswerContext {
+    func writeContext(_ plan: WritePlan, _ id: RequestID) -> ResponseContext {
         var context = core.responseContext()
         context.requestID = id
         if plan.showsTimers { context.timeLeft = core.timeLeft() }
@@ -59,13 +59,13 @@ final class WriteExplainer: LoopComponent {
     }
 
     /// For `?explain`: the write's latency breakdown and, on the leader, the nodes that have persisted it.
-    func explanation(of id: RequestID) -> AnswerContext.Explanation {
+    func explanation(of id: RequestID) -> ResponseContext.Explanation {
         guard let times = writeTimes.finish(id) else { return .init() }
         var holders: [String] = []
         if core.node.replica.raft.role == .leader, let index = times.index {
             if core.node.replica.raft.durableIndex >= index { holders.append(configuration.name) }
             for peer in core.node.replica.raft.peers where peer.match >= index {
-                if let name = roster.member(peer.id)?.name { holders.append(name) }
+                if let name = memberList.member(peer.id)?.name { holders.append(name) }
             }
         }
         let stages = times.stages(committed: turnEnd, answered: Clock.now())

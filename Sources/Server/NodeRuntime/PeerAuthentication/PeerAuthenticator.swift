@@ -25,8 +25,8 @@ struct PeerAuthenticationInputs: Equatable {
 final class PeerAuthenticator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let gate: Gate
-    private let datagrams: Datagrams
+    private let gate: ConnectionAdmission
+    private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
     private let validator: PeerValidator
     private let formatLevels: FormatLevelManager
@@ -35,7 +35,8 @@ final class PeerAuthenticator: LoopComponent {
     private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, gate: Gate, datagrams: Datagrams,
+        environment: NodeEnvironment, core: ReplicaCore, gate: ConnectionAdmission,
+        datagrams: DatagramTransport,
         peerChannel: any PeerChannel, validator: PeerValidator, formatLevels: FormatLevelManager
     ) {
         self.environment = environment
@@ -66,27 +67,28 @@ final class PeerAuthenticator: LoopComponent {
         guard inputs != applied else { return }
         if inputs.keyring != applied.keyring {
             // If the transport's queue is full, the next turn tries again.
-            guard peerChannel.post(.say(headers: peerHeaders(configuration, roster, keyring))) else { return }
+            guard peerChannel.post(.setHeaders(headers: peerHeaders(configuration, memberList, keyring)))
+            else { return }
         }
         if (inputs.accessVersion, inputs.isRestored) != (
             applied.accessVersion, applied.isRestored
         ) {
-            keyring.use(RestoreProof(core.node.replica.keyspace.access, isRestored: inputs.isRestored))
+            keyring.update(RestoreProof(core.node.replica.keyspace.access, isRestored: inputs.isRestored))
         }
         applied = inputs
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)
         let isRequired = inputs.level >= .peerSecret && inputs.isAuthEnabled
         if isRequired != keyring.isRequired, isRequired || inputs.isCurrent { keyring.require(isRequired) }
-        keyring.note(isOutOfTouch: inputs.level >= .peerSecret && !inputs.isCurrent)
-        let isConfidential = roster.members.allSatisfy { $0.url.hasPrefix("https:") }
+        keyring.set(isOutOfDate: inputs.level >= .peerSecret && !inputs.isCurrent)
+        let isConfidential = memberList.members.allSatisfy { $0.url.hasPrefix("https:") }
         if inputs.isLeader, keyring.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true {
             keyring.generate(isConfidential: isConfidential)
         }
         let policy = datagramPolicy(at: inputs.level)
-        datagrams.use(keyring.keys, policy)
+        datagrams.setKeys(keyring.keys, policy)
         // Without a leader nothing else would start the exchange.
         if policy.encrypts, policy.keys.isEmpty {
-            for peer in roster.peers { keyring.compare(with: peer.name) }
+            for peer in memberList.peers { keyring.compare(with: peer.name) }
         }
     }
 
@@ -95,19 +97,19 @@ final class PeerAuthenticator: LoopComponent {
         let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
         // While a cluster key is being introduced, only the secret is known to all nodes.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
-        policy.isChangeover = configuration.allowsInsecure
-        guard configuration.highestLevel >= .peerSecret,
+        policy.isMigrating = configuration.allowsInsecure
+        guard configuration.maxFormatLevel >= .peerSecret,
             configuration.tls != nil || !keys.isEmpty || gate.keyring.isRequired
         else { return policy }
         policy.encrypts = true
-        policy.acceptsClear = configuration.allowsInsecure || level < .peerSecret
+        policy.acceptsPlaintext = configuration.allowsInsecure || level < .peerSecret
         guard level < .peerSecret else { return policy }
         // A peer's level is forgotten with its last connection, which followers close when it is idle.
         let older = core.node.links.indices.filter { index in
             formatLevels.levels[index].map { $0.level < .peerSecret }
-                ?? datagrams.policy.clearPeers.contains(core.node.links[index].id)
+                ?? datagrams.policy.plaintextPeers.contains(core.node.links[index].id)
         }
-        policy.clearPeers = Set(older.map { core.node.links[$0].id })
+        policy.plaintextPeers = Set(older.map { core.node.links[$0].id })
         return policy
     }
 
@@ -115,14 +117,14 @@ final class PeerAuthenticator: LoopComponent {
     func updatePeers() {
         let agreed = core.node.replica.members.map(\.id)
         var peers: [String: PeerKeyring.Peer] = [:]
-        for peer in roster.peers {
+        for peer in memberList.peers {
             // Until the state lists the members, they are those of `--cluster`.
             let isMember =
                 agreed.isEmpty
                 ? configuration.members.contains { $0.name == peer.name } : agreed.contains(peer.id)
             peers[peer.name] = PeerKeyring.Peer(url: peer.url, isMember: isMember)
         }
-        gate.keyring.use(peers)
+        gate.keyring.update(peers)
         applied.levels = -1
     }
 

@@ -34,7 +34,7 @@ final class PeerKeyring: Sendable {
         var secret: PeerSecret?
         var restoreProof = RestoreProof()
         var isRequired = false
-        var isOutOfTouch = false
+        var isOutOfDate = false
         var expected: [SecretOffer] = []
         var peers: [String: Peer] = [:]
         var work = Work()
@@ -62,14 +62,14 @@ final class PeerKeyring: Sendable {
     var isRequired: Bool { state.withLock { $0.isRequired } }
     /// Whether peers must present credentials although the operator has configured none. A node that is out
     /// of date requires them too, because authentication may have been enabled meanwhile.
-    var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfTouch && $0.secret != nil } }
+    var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfDate && $0.secret != nil } }
     var peers: [String: Peer] { state.withLock { $0.peers } }
 
-    func use(_ keys: [SharedKey]) {
+    func update(_ keys: [SharedKey]) {
         change { ($0.keys, $0.keyProofs) = (keys, keys.map { Array($0.proof.utf8) }) }
     }
-    func use(_ peers: [String: Peer]) { state.withLock { $0.peers = peers } }
-    func use(_ proof: RestoreProof) {
+    func update(_ peers: [String: Peer]) { state.withLock { $0.peers = peers } }
+    func update(_ proof: RestoreProof) {
         if state.withLock({ $0.restoreProof != proof }) { change { $0.restoreProof = proof } }
     }
     func restore(_ file: PeerSecretFile) {
@@ -77,7 +77,7 @@ final class PeerKeyring: Sendable {
     }
     func require(_ isRequired: Bool) { change { $0.isRequired = isRequired } }
 
-    func note(isOutOfTouch: Bool) { state.withLock { $0.isOutOfTouch = isOutOfTouch } }
+    func set(isOutOfDate: Bool) { state.withLock { $0.isOutOfDate = isOutOfDate } }
 
     /// Generates a secret, unless the current one is sufficient.
     func generate(isConfidential: Bool) {
@@ -107,14 +107,14 @@ final class PeerKeyring: Sendable {
         }
     }
 
-    func showsKey(_ request: Request) -> Bool {
-        guard let shown = request.field("parley-peer-proof") else { return false }
-        return state.withLock { $0.keyProofs.contains { Secret.isSame(shown, $0) } }
+    func presentsKey(_ request: Request) -> Bool {
+        guard let presented = request.field("parley-peer-proof") else { return false }
+        return state.withLock { $0.keyProofs.contains { Crypto.constantTimeEquals(presented, $0) } }
     }
 
     func showsRestoreProof(_ request: Request) -> Bool {
-        guard let shown = request.field("parley-peer-restore") else { return false }
-        return state.withLock { $0.restoreProof }.accepts(shown)
+        guard let presented = request.field("parley-peer-restore") else { return false }
+        return state.withLock { $0.restoreProof }.accepts(presented)
     }
 
     /// Whether a request proves knowledge of the secret. If it presents a different one, a comparison is
@@ -124,7 +124,9 @@ final class PeerKeyring: Sendable {
             return false
         }
         let proof = state.withLock { $0.secret?.proof }
-        if Secret.isSame(field[(space + 1)...], Array((proof ?? "none").utf8)) { return proof != nil }
+        if Crypto.constantTimeEquals(field[(space + 1)...], Array((proof ?? "none").utf8)) {
+            return proof != nil
+        }
         compare(with: String(decoding: field[..<space], as: UTF8.self))
         return false
     }

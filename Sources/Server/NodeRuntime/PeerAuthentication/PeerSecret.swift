@@ -25,26 +25,26 @@ struct PeerSecret: Sendable, Equatable {
     }
 
     /// 64 hexadecimal digits.
-    let text: Sealed
+    let text: Redacted
     let summary: Summary
     /// The value sent in requests. It does not reveal the datagram key.
     let proof: String
 
     init(_ text: [UInt8], createdAt: Int64, isConfidential: Bool) {
-        self.text = Sealed(text)
+        self.text = Redacted(text)
         summary = Summary(
             fingerprint: Self.fingerprint(of: text), createdAt: createdAt, isConfidential: isConfidential)
-        proof = hexadecimal(Secret.hmac(Array("parley peer request".utf8), key: text).prefix(16))
+        proof = hexadecimal(Crypto.hmac(Array("parley peer request".utf8), key: text).prefix(16))
     }
 
     static func generate(isConfidential: Bool) -> PeerSecret {
         PeerSecret(
-            Array(hexadecimal(Secret.random(32)).utf8), createdAt: Clock.wallTime().milliseconds,
+            Array(hexadecimal(Crypto.random(32)).utf8), createdAt: Clock.wallTime().milliseconds,
             isConfidential: isConfidential)
     }
 
     static func fingerprint(of text: [UInt8]) -> String {
-        hexadecimal(Secret.hmac(Array("parley peer fingerprint".utf8), key: text).prefix(16))
+        hexadecimal(Crypto.hmac(Array("parley peer fingerprint".utf8), key: text).prefix(16))
     }
 }
 
@@ -92,7 +92,7 @@ struct PeerSecretFile: Equatable {
         try file.write(secret.text.bytes + [10] + offer.encode() + [10], at: 0)
         try file.sync()
         try Files.rename(temporary, to: path)
-        try Files.syncFolder(directory)
+        try Files.syncDirectory(directory)
     }
 
     private static func path(in directory: String) -> String { directory + "/peer-secret" }

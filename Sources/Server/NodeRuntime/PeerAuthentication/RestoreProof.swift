@@ -22,13 +22,13 @@ struct RestoreProof: Sendable, Equatable {
             user.password.map { (createdAt: user.createdAt, hash: $0.bytes) }
         }
         let tokens = access.tokens.values.filter {
-            $0.end == nil && $0.isWide && access.users[$0.user]?.isAdministrator == true
+            $0.expiresAt == nil && $0.isUnrestricted && access.users[$0.user]?.isAdministrator == true
         }
         // The oldest credentials are the ones that both histories are most likely to have.
         let credentials = (passwords + tokens.map { (createdAt: $0.createdAt, hash: $0.digest.bytes) })
             .sorted { ($0.createdAt, fnv1a($0.hash)) < ($1.createdAt, fnv1a($1.hash)) }
         proofs = credentials.prefix(Self.maxProofs).map {
-            hexadecimal(Secret.hmac(Array("parley restored history".utf8), key: $0.hash).prefix(16))
+            hexadecimal(Crypto.hmac(Array("parley restored history".utf8), key: $0.hash).prefix(16))
         }
         self.isRestored = isRestored
     }
@@ -39,7 +39,7 @@ struct RestoreProof: Sendable, Equatable {
     /// Whether the sender of this header value shares an administrator's credential with this node.
     func accepts(_ value: ArraySlice<UInt8>) -> Bool {
         value.split(separator: UInt8(ascii: ","), maxSplits: Self.maxProofs).contains { shown in
-            proofs.contains { Secret.isSame(shown, Array($0.utf8)) }
+            proofs.contains { Crypto.constantTimeEquals(shown, Array($0.utf8)) }
         }
     }
 }

@@ -52,8 +52,8 @@ struct SecretClient: ~Copyable {
 
     private mutating func perform(
         _ method: String, _ url: String, _ body: [UInt8]? = nil
-    ) throws(CurlError) -> HTTPAnswer {
-        var call = HTTPCall(method, url + PeerKeyring.path, body: body)
+    ) throws(CurlError) -> CurlResponse {
+        var call = CurlRequest(method, url + PeerKeyring.path, body: body)
         (call.connectTimeout, call.timeout, call.responseLimit) = (.seconds(1), .seconds(2), 1 << 16)
         call.headers = keyring.headers
         return try client.perform(call)

@@ -11,7 +11,7 @@ struct SecretExchange: ~Copyable {
     /// Loads the saved secret, and starts the thread.
     init(
         _ keyring: PeerKeyring, _ configuration: NodeConfiguration, _ files: ClientFiles,
-        _ report: @escaping @Sendable (NodeNews) -> Void
+        _ report: @escaping @Sendable (NodeLogEvent) -> Void
     ) throws(SystemError) {
         let saved = PeerSecretFile(in: configuration.dataDirectory)
         if let saved, keyring.secret == nil { keyring.restore(saved) }
@@ -32,18 +32,18 @@ struct SecretExchange: ~Copyable {
 
 private struct ExchangeLoop: ~Copyable {
     /// Any client can trigger work, so rounds are rate limited.
-    private static let pause = Instant.Span.milliseconds(20)
-    private static let maxBackoff = Instant.Span.seconds(2)
+    private static let pause = Instant.TimeAmount.milliseconds(20)
+    private static let maxBackoff = Instant.TimeAmount.seconds(2)
 
     let keyring: PeerKeyring
     let configuration: NodeConfiguration
     let files: ClientFiles
     let stop: Mailbox<Void>
-    let report: @Sendable (NodeNews) -> Void
+    let report: @Sendable (NodeLogEvent) -> Void
     /// The contents of the file in the data directory.
     var saved: PeerSecretFile?
     var hasSaveFailed = false
-    var attempts: [String: (next: Instant, backoff: Instant.Span)] = [:]
+    var attempts: [String: (next: Instant, backoff: Instant.TimeAmount)] = [:]
     /// Comparisons that wait for their backoff.
     var deferred: Set<String> = []
     var stops: [Void] = []

@@ -20,7 +20,7 @@ final class PeerConnections: LoopComponent {
         self.http = http
         self.injector = injector
         self.formatLevels = formatLevels
-        byLink = Array(repeating: [], count: environment.roster.peers.count)
+        byLink = Array(repeating: [], count: environment.memberList.peers.count)
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -43,7 +43,7 @@ final class PeerConnections: LoopComponent {
     private func remove(_ handle: RequestHandle) {
         guard let connection = http.connection(of: handle) else { return }
         for index in byLink.indices where byLink[index].remove(connection) != nil {
-            core.step(.peerRequestGone(PeerRequestID(handle)))
+            core.step(.peerRequestClosed(PeerRequestID(handle)))
             guard byLink[index].isEmpty else { continue }
             formatLevels.forgetPeer(at: index)
             let peer = core.node.links[index].id

@@ -20,7 +20,7 @@ final class PeerReceiver: EnvironmentAccess {
     private let core: ReplicaCore
     private let transport: any ClientTransport
     private let metrics: NodeMetrics
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let lagTracker: ReplicaLagTracker
     private let clocks: ClockService
     private let responder: Responder
@@ -35,7 +35,7 @@ final class PeerReceiver: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, metrics: NodeMetrics,
-        gate: Gate, lagTracker: ReplicaLagTracker, clocks: ClockService, responder: Responder,
+        gate: ConnectionAdmission, lagTracker: ReplicaLagTracker, clocks: ClockService, responder: Responder,
         validator: PeerValidator, injector: FaultInjector?, peerSender: PeerSender,
         formatLevels: FormatLevelManager, resources: ResourceLimitEnforcer, peerConnections: PeerConnections,
         membership: MembershipManager, discovery: DiscoveryHandler
@@ -66,27 +66,28 @@ final class PeerReceiver: EnvironmentAccess {
         } catch {
             return responder.rejectPeer(handle, isJSON ? .badJSON : .badRequest, error.description)
         }
-        if gate.hasOnlyRestoreProof(request, from: transport.visitor(of: handle)) {
-            guard !isJSON, envelope.cluster == roster.cluster, envelope.to == roster.own,
+        if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
+            guard !isJSON, envelope.cluster == memberList.cluster, envelope.to == memberList.localID,
                 core.node.rejectsHistory(of: envelope)
             else { return responder.rejectUnprovenPeer(on: handle) }
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
         discovery.recordCaller(request, of: envelope.cluster, on: handle)
-        guard envelope.cluster == roster.cluster else {
-            let detail = "this node belongs to cluster \(roster.cluster), the message to \(envelope.cluster)"
+        guard envelope.cluster == memberList.cluster else {
+            let detail =
+                "this node belongs to cluster \(memberList.cluster), the message to \(envelope.cluster)"
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
         // The JSON encoding is for hand-written requests and has no history field.
         if isJSON { envelope.history = core.node.replica.keyspace.history }
         // Checked first, because node IDs are meaningless in another history, even for detecting a removed
         // sender.
-        if envelope.to == roster.own, core.node.rejectsHistory(of: envelope) {
+        if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
         // Searched here, because calling the node's lookup method would copy the node.
         var index = core.node.links.firstIndex { $0.id == envelope.from }
-        if index == nil, envelope.to == roster.own {
+        if index == nil, envelope.to == memberList.localID {
             guard !core.node.replica.hasRemoved(envelope.from) else {
                 return responder.rejectPeer(
                     handle, .misdirectedHost, "node \(envelope.from) \(PeerValidator.removalMessage)")
@@ -95,9 +96,12 @@ final class PeerReceiver: EnvironmentAccess {
                 index = core.node.links.firstIndex { $0.id == envelope.from }
             }
         }
-        guard envelope.to == roster.own, let index else {
+        guard envelope.to == memberList.localID, let index else {
             let detail =
-                "the message is from node \(envelope.from) to node \(envelope.to); this is \(roster.own)"
+                """
+                the message is from node \(envelope.from) to node \(envelope.to); this is \
+                \(memberList.localID)
+                """
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
         guard envelope.group == .first else {
@@ -117,7 +121,7 @@ final class PeerReceiver: EnvironmentAccess {
                 version: request.fieldText("parley-version").flatMap { Self.isVersion($0) ? $0 : nil },
                 at: index)
             resources.recordMemoryLimit(request.fieldText("parley-memory-limit"), of: envelope.from)
-            environment.roster.announce(request.fieldText("parley-peer-url"), for: envelope.from)
+            environment.memberList.announce(request.fieldText("parley-peer-url"), for: envelope.from)
             if isNew { peerSender.greet(envelope.from) }
         }
         resources.recordPeerStatus(request.query, from: envelope.from)
@@ -135,19 +139,19 @@ final class PeerReceiver: EnvironmentAccess {
     }
 
     private func recordAdvertisedURL(_ url: ArraySlice<UInt8>?, by peer: NodeID) {
-        let url = url.flatMap { Roster.isFitToTell($0) ? String(decoding: $0, as: UTF8.self) : nil }
-        guard let known = roster.member(peer), known.advertised != url else { return }
+        let url = url.flatMap { MemberList.isValidClientURL($0) ? String(decoding: $0, as: UTF8.self) : nil }
+        guard let known = memberList.member(peer), known.advertisedURL != url else { return }
         if isPlanted(.ignoresAdvertised) { return }
-        environment.roster.advertise(url, for: peer)
+        environment.memberList.advertise(url, for: peer)
         if core.leaderHint?.name == known.name { core.leaderHint?.url = url ?? known.url }
     }
 
     /// Handles a transport report that no injected fault has intercepted.
     func receive(_ event: PeerReport) {
         switch event {
-        case .answered(let peer, let batch, let status, let body):
+        case .responded(let peer, let batch, let status, let body):
             guard status == 200 || status == 204 else {
-                metrics.peerRefused()
+                metrics.recordPeerRejection()
                 if validator.indicatesRemoval(status, body) {
                     validator.recordRemoval(by: peer)
                 } else if status == 421 || status == 403 {
@@ -163,7 +167,7 @@ final class PeerReceiver: EnvironmentAccess {
             }
             let envelope = status == 200 ? try? Envelope(decoding: body) : nil
             if let envelope { clocks.observeClock(of: envelope) }
-            core.step(.peerAnswered(peer, batch: batch, envelope))
+            core.step(.peerResponded(peer, batch: batch, envelope))
         case .failed(let peer, let batch, let reason, let reached):
             // All of libcurl's TLS errors contain "SSL". Other failures show in the members' states.
             if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }

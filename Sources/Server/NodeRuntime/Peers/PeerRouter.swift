@@ -12,7 +12,7 @@ import Watches
 final class PeerRouter: EnvironmentAccess {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let responder: Responder
     private let injector: FaultInjector?
     private let voteCheck: VoteEligibilityCheck
@@ -24,7 +24,8 @@ final class PeerRouter: EnvironmentAccess {
     private let peerReceiver: PeerReceiver
 
     init(
-        environment: NodeEnvironment, transport: any ClientTransport, gate: Gate, responder: Responder,
+        environment: NodeEnvironment, transport: any ClientTransport, gate: ConnectionAdmission,
+        responder: Responder,
         injector: FaultInjector?, voteCheck: VoteEligibilityCheck, diagnostics: DiagnosticsEndpoint,
         faultEndpoint: FaultEndpoint, peerAuth: PeerAuthenticator, snapshots: SnapshotTransfer,
         discovery: DiscoveryHandler, peerReceiver: PeerReceiver
@@ -78,7 +79,7 @@ final class PeerRouter: EnvironmentAccess {
 
     /// Handles a report from the peer transport.
     func route(_ event: PeerReport) {
-        if case .answered(let peer, _, 403, _) = event { peerAuth.recordRejection(by: peer) }
+        if case .responded(let peer, _, 403, _) = event { peerAuth.recordRejection(by: peer) }
         guard !diagnostics.handleReport(event), !faultEndpoint.handleReport(event),
             injector?.allowsReceiving(event) ?? true, !voteCheck.handleReport(event)
         else { return }

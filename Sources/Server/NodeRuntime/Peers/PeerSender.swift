@@ -60,8 +60,8 @@ final class PeerSender: EnvironmentAccess {
         var envelope = envelope
         envelope.clock = clocks.departure()
         let body = envelope.encode()
-        metrics.peerBytes(body.count)
-        guard let member = roster.member(envelope.to) else { return }
+        metrics.recordPeerBytes(body.count)
+        guard let member = memberList.member(envelope.to) else { return }
         let url = member.url + "/peer/messages" + (statusQuery.isEmpty ? "" : "?" + statusQuery)
         if !peerChannel.post(.send(peer: member.id, batch: envelope.batch, url: url, body: body)) {
             core.step(.peerFailed(member.id, batch: envelope.batch, reached: false))
@@ -70,7 +70,7 @@ final class PeerSender: EnvironmentAccess {
 
     private func recordForwards(_ envelope: Envelope) {
         for case .forward(let forward) in envelope.messages {
-            metrics.forwarded(forward.commands.count)
+            metrics.recordForwarded(forward.commands.count)
             explainer.recordForward(forward)
         }
     }
@@ -102,23 +102,25 @@ final class PeerSender: EnvironmentAccess {
 
     /// Updates the status sent to peers. Only requests carry it, but much peer traffic travels in responses,
     /// so extra requests are sent for it.
-    func publishStatus(clusterShortage: Shortage?, ownShortage: Shortage?) {
+    func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
         let raft = core.node.replica.raft
         let isLeader = raft.role == .leader
         let copies = lagTracker.refresh()
         // The leader reports why it rejects writes. Other nodes report their own resource pressure.
         let shortage = isLeader ? clusterShortage : ownShortage
         // Each node reports only its own observations. Relayed reports would circulate forever.
-        let hasVote = core.eligibility.founding == nil
-        let lagging = hasVote ? copies.late : copies.late.union([roster.own])
+        let hasVote = core.eligibility.bootstrap == nil
+        let lagging = hasVote ? copies.lagging : copies.lagging.union([memberList.localID])
         let previous = statusQuery
-        statusQuery = [shortage?.query, lagging.isEmpty ? nil : CopyWatch.remark(on: lagging)]
-            .compactMap { $0 }.joined(separator: "&")
+        statusQuery = [
+            shortage?.query, lagging.isEmpty ? nil : ReplicaLagMonitor.queryParameter(for: lagging),
+        ]
+        .compactMap { $0 }.joined(separator: "&")
         // A return to normal is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
             return
         }
         nextStatusAt = now + .milliseconds(500)
-        for peer in roster.peers where isLeader || !hasVote || peer.id == raft.leader { greet(peer.id) }
+        for peer in memberList.peers where isLeader || !hasVote || peer.id == raft.leader { greet(peer.id) }
     }
 }

@@ -50,7 +50,7 @@ final class PeerValidator: EnvironmentAccess {
 
     func rejectForeignHistory(_ request: Request, from peer: NodeID, on handle: RequestHandle) {
         warnOfForeignHistory(of: peer)
-        if roster.member(peer) == nil,
+        if memberList.member(peer) == nil,
             let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
         {
             if foreignCallerStats.isEmpty {
@@ -58,7 +58,8 @@ final class PeerValidator: EnvironmentAccess {
             }
             foreignCaller = (url, now)
         }
-        let detail = "node \(roster.own) \(Self.foreignHistory): \(core.node.replica.keyspace.history)"
+        let detail =
+            "node \(memberList.localID) \(Self.foreignHistory): \(core.node.replica.keyspace.history)"
         responder.rejectPeer(handle, .misdirectedHost, detail)
     }
 
@@ -67,20 +68,20 @@ final class PeerValidator: EnvironmentAccess {
         guard status == 421, String(decoding: body, as: UTF8.self).contains(Self.foreignHistory) else {
             return false
         }
-        core.node.noteForeignHistory(of: peer)
+        core.node.recordForeignHistory(of: peer)
         warnOfForeignHistory(of: peer)
         return true
     }
 
     /// The doctor's check for such a caller, for as long as it keeps calling.
-    var foreignCallerStats: [any Judged] {
+    var foreignCallerStats: [any DiagnosticCheck] {
         guard let caller = foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
-        return [ForeignCallerFigures(url: caller.url)]
+        return [ForeignCallerStats(url: caller.url)]
     }
 
     private func warnOfForeignHistory(of peer: NodeID) {
         // Any client can claim an ID, and the table of warnings must stay bounded.
-        guard roster.member(peer) != nil else { return }
+        guard memberList.member(peer) != nil else { return }
         warn(
             of: peer,
             "has data of another bootstrap or restore than this node, so the two exchange no messages; "
@@ -89,7 +90,7 @@ final class PeerValidator: EnvironmentAccess {
 
     /// Returns the body of a poll. It names the recipient, so that no other node responds.
     func queryBody(from sender: NodeID, to receiver: NodeID) -> [UInt8] {
-        Array("\(roster.cluster) \(receiver) \(sender)".utf8)
+        Array("\(memberList.cluster) \(receiver) \(sender)".utf8)
     }
 
     /// Returns the sender of a poll, if this node is its recipient.
@@ -97,19 +98,20 @@ final class PeerValidator: EnvironmentAccess {
         // The sender's ID is the last field.
         let number = String(decoding: request.body, as: UTF8.self).split(separator: " ").last
         let id = number.flatMap { UInt64($0) }.map { NodeID($0) } ?? .zero
-        return request.body.elementsEqual(queryBody(from: id, to: roster.own)) ? id : nil
+        return request.body.elementsEqual(queryBody(from: id, to: memberList.localID)) ? id : nil
     }
 
     /// Whether a response reports that this node was removed.
     func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
         status == 421
-            && String(decoding: body, as: UTF8.self).contains("node \(roster.own) \(Self.removalMessage)")
+            && String(decoding: body, as: UTF8.self).contains(
+                "node \(memberList.localID) \(Self.removalMessage)")
     }
 
     /// Records another member's report that this node was removed. The node stops campaigning.
     func recordRemoval(by peer: NodeID) {
         guard !core.node.isRemoved else { return }
-        core.node.leave(as: peer, at: now, wall: logTime)
+        core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
         report(
             .warning(
                 "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "

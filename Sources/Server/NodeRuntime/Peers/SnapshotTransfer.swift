@@ -44,7 +44,7 @@ final class SnapshotTransfer: EnvironmentAccess {
 
     func fetch(_ id: UInt64, _ reference: SnapshotReference, from source: NodeID) {
         if let injector, !injector.allowsFetch(source, in: id) { return }
-        let url = roster.member(source).map { $0.url + "/peer/snapshots/" }
+        let url = memberList.member(source).map { $0.url + "/peer/snapshots/" }
         guard let url,
             peerChannel.post(
                 .fetch(

@@ -15,7 +15,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
     private let accounting: any ConnectionAccounting
     private let responder: Responder
     /// Each client's usage, while rate limits are set.
-    private var meters = Meters()
+    private var meters = RateLimiter()
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, callers: Callers,
@@ -32,7 +32,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
     /// Returns whether a request is within its client's rate limits, and rejects it if not. Unauthorized
     /// requests count too.
     func admit(
-        _ request: Request, on route: RoutePlace?, by principal: Principal? = nil, _ handle: RequestHandle
+        _ request: Request, on route: RouteIndex?, by principal: Principal? = nil, _ handle: RequestHandle
     ) -> Bool {
         guard !core.node.replica.keyspace.access.limits.isEmpty,
             let connection = accounting.connection(of: handle)
@@ -48,13 +48,15 @@ final class RateLimitEnforcer: EnvironmentAccess {
         let exceeded = meters.begin(
             on: connection, number, accounting.account(number), size: request.body.count, isCounted: isOwn,
             limits, at: now)
-        guard let exceeded, route?.entry.isUrgent != true else { return true }
+        guard let exceeded, route?.entry.isRateLimitExempt != true else { return true }
         reject(handle, exceeded, consumer, responder.api.traits(of: request))
         return false
     }
 
     /// Returns whether the client may start another long-lived request, and rejects the request if not.
-    func mayBegin(_ task: Meters.Task, on handle: RequestHandle, _ traits: RequestTraits) -> Bool {
+    func mayBegin(_ task: RateLimiter.LongRequestKind, on handle: RequestHandle, _ traits: RequestTraits)
+        -> Bool
+    {
         guard !core.node.replica.keyspace.access.limits.isEmpty,
             let connection = accounting.connection(of: handle)
         else { return true }
@@ -65,26 +67,27 @@ final class RateLimitEnforcer: EnvironmentAccess {
         return exceeded == nil
     }
 
-    private func consumer(on handle: RequestHandle) -> Consumer {
-        callers[handle].map { .user($0.who.user) } ?? .address(transport.visitor(of: handle).address)
+    private func consumer(on handle: RequestHandle) -> RateLimitKey {
+        callers[handle].map { .user($0.principal.user) }
+            ?? .address(transport.connectionInfo(of: handle).address)
     }
 
-    private func limits(of consumer: Consumer) -> UseLimits? {
+    private func limits(of consumer: RateLimitKey) -> RateLimits? {
         let limits = core.node.replica.keyspace.access.limits
         if case .user(let name) = consumer, let own = limits[name] { return own }
-        return limits[UseLimits.everybody]
+        return limits[RateLimits.defaultUser]
     }
 
     private func reject(
-        _ handle: RequestHandle, _ exceeded: Excess, _ consumer: Consumer, _ traits: RequestTraits
+        _ handle: RequestHandle, _ exceeded: LimitExceeded, _ consumer: RateLimitKey, _ traits: RequestTraits
     ) {
         var problem = Problem(
             .rateLimited,
-            "rate limit exceeded for \(consumer.name) on this node (\(exceeded.limit): \(exceeded.most))"
+            "rate limit exceeded for \(consumer.name) on this node (\(exceeded.limit): \(exceeded.maximum))"
         )
-        .with("limit", .text(exceeded.limit)).with("most", .number(UInt64(exceeded.most)))
-        problem.retryAfter = exceeded.pause
-        problem.closes = exceeded.limit == "connections"
+        .with("limit", .text(exceeded.limit)).with("most", .number(UInt64(exceeded.maximum)))
+        problem.retryAfter = exceeded.retryAfter
+        problem.closesConnection = exceeded.limit == "connections"
         responder.send(
             handle, responder.api.problem(problem, traits: traits, context: core.responseContext()))
     }

@@ -25,12 +25,12 @@ final class CommandSubmitter: EnvironmentAccess {
 
     func submit(
         _ operation: Store.Operation, token: UInt64, id: RequestID, deadline: Instant,
-        once: OnceKey? = nil, on handle: RequestHandle?
+        idempotencyKey: IdempotencyKey? = nil, on handle: RequestHandle?
     ) {
         let trace = handle.flatMap { tracer.trace(of: $0) }
         var write = Write(
             token: token, requestID: id, operation: operation, deadline: deadline, trace: trace,
-            once: once)
+            idempotencyKey: idempotencyKey)
         permissions.sign(&write, on: handle)
         core.step(.write(write))
     }
@@ -38,7 +38,7 @@ final class CommandSubmitter: EnvironmentAccess {
     /// Proposes a command of the node itself, whose outcome no client waits for.
     func submitInternal(_ command: CoordinationCommand) {
         submit(
-            .coordinate(command), token: core.pending.insert(.unattended), id: core.nextRequestID(),
+            .coordinate(command), token: core.pending.insert(.background), id: core.nextRequestID(),
             deadline: now + .seconds(60), on: nil)
     }
 

@@ -15,7 +15,7 @@ final class HoldManager: LoopComponent {
     private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
     /// Resources that are held for as long as their clients stay connected.
-    private var table = Holds()
+    private var table = LeaseHolds()
     /// When the next hold must be renewed.
     private var deadline = Instant.never
 
@@ -40,7 +40,7 @@ final class HoldManager: LoopComponent {
     var isEmpty: Bool { table.isEmpty }
     var handles: [RequestHandle] { table.handles }
 
-    func hold(of handle: RequestHandle) -> Hold? { table[handle] }
+    func hold(of handle: RequestHandle) -> LeaseHold? { table[handle] }
 
     /// Ends the stream of a lease that is gone.
     func rowChanged(_ row: RowKey) {
@@ -65,13 +65,13 @@ final class HoldManager: LoopComponent {
         guard let options = plan.hold else { return }
         let isHeld = submitter.isHeld(by: request)
         let end: CoordinationCommand? =
-            !options.endsAtOnce
+            !options.revokesOnDisconnect
             ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
         if let end, let denial = permissions.denial(ofEnd: end, on: handle) {
             return responder.send(
                 handle,
                 responder.api.problem(
-                    NativeAPI.problem(denial), traits: plan.traits, context: core.responseContext()))
+                    HTTPAPI.problem(denial), traits: plan.traits, context: core.responseContext()))
         }
         responder.recordResponse(on: handle, response)
         var head = responder.nativeAPI.renderHold(response)
@@ -81,11 +81,12 @@ final class HoldManager: LoopComponent {
             return
         }
         transport.watch(handle)
-        let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
+        let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
         // Renew immediately, to learn exactly how long the lease is valid.
-        table[handle] = Hold(
-            lease: lease.id, seat: isHeld ? request : nil, timeToLive: timeToLive, atEnd: end, renewAt: now,
-            isSafeUntil: now + timeToLive, member: member)
+        table[handle] = LeaseHold(
+            lease: lease.id, lockRequest: isHeld ? request : nil, timeToLive: timeToLive, onDisconnect: end,
+            renewAt: now,
+            validUntil: now + timeToLive, member: member)
         deadline = now
         sendAssignment(to: handle)
     }
@@ -94,7 +95,7 @@ final class HoldManager: LoopComponent {
     private func renewDue() {
         for handle in table.takeDue(at: now) {
             guard var hold = table[handle] else { continue }
-            if hold.isSafeUntil <= now {
+            if hold.validUntil <= now {
                 end(
                     handle, .leaseNotFound,
                     "lease '\(hold.lease)' could not be renewed in time: it may have expired")
@@ -109,7 +110,7 @@ final class HoldManager: LoopComponent {
                 let token = core.pending.insert(.renewal(handle, since: now))
                 submitter.submit(
                     .act(RenewLease(id: hold.lease, timeToLive: nil)), token: token,
-                    id: core.nextRequestID(), deadline: hold.isSafeUntil, on: nil)
+                    id: core.nextRequestID(), deadline: hold.validUntil, on: nil)
                 hold.renewAt = now + Self.renewalInterval(hold.timeToLive)
             }
             table[handle] = hold
@@ -118,7 +119,7 @@ final class HoldManager: LoopComponent {
     }
 
     /// A third of the time to live, so that two renewals may fail, and short enough to serve as a heartbeat.
-    private static func renewalInterval(_ timeToLive: Instant.Span) -> Instant.Span {
+    private static func renewalInterval(_ timeToLive: Instant.TimeAmount) -> Instant.TimeAmount {
         min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(10))
     }
 
@@ -127,15 +128,15 @@ final class HoldManager: LoopComponent {
         guard case .coordinated(.lease(.renewed(let lease))) = outcome else {
             return endLost(handle, hold)
         }
-        if let seat = hold.seat, !submitter.isHeld(by: seat) {
+        if let lock = hold.lockRequest, !submitter.isHeld(by: lock) {
             return end(handle, .notHolder, "it was released or revoked by another request")
         }
-        hold.timeToLive = .milliseconds(Int(lease.terms.timeToLive))
-        hold.isSafeUntil = start + hold.timeToLive
+        hold.timeToLive = .milliseconds(Int(lease.settings.timeToLive))
+        hold.validUntil = start + hold.timeToLive
         table[handle] = hold
         deadline = table.nextDue()
         let line = responder.nativeAPI.holdLine(
-            lease: lease.id, renewedAt: wall, remaining: (hold.isSafeUntil - now).milliseconds)
+            lease: lease.id, renewedAt: wall, remaining: (hold.validUntil - now).milliseconds)
         write(line, to: handle)
     }
 
@@ -145,27 +146,27 @@ final class HoldManager: LoopComponent {
         end(handle, .overloaded, "the client is not reading the stream")
     }
 
-    private func check(_ handle: RequestHandle, _ hold: Hold) {
+    private func check(_ handle: RequestHandle, _ hold: LeaseHold) {
         guard let lease = core.node.replica.keyspace.lease(hold.lease) else {
             return endLost(handle, hold)
         }
-        let timeToLive = Instant.Span.milliseconds(Int(lease.terms.timeToLive))
+        let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
         guard timeToLive != hold.timeToLive else { return }
         // The time to live has changed, and the lease may now expire before the next renewal.
         var hold = hold
         hold.timeToLive = timeToLive
-        hold.isSafeUntil = min(hold.isSafeUntil, now + timeToLive)
+        hold.validUntil = min(hold.validUntil, now + timeToLive)
         hold.renewAt = now
         table[handle] = hold
         deadline = now
     }
 
     /// Ends the stream of a lease that has ended.
-    private func endLost(_ handle: RequestHandle, _ hold: Hold) {
+    private func endLost(_ handle: RequestHandle, _ hold: LeaseHold) {
         guard let member = hold.member,
             core.node.replica.keyspace.groupMember(member.worker, of: member.group) != nil
         else { return end(handle, .leaseNotFound, "lease '\(hold.lease)' has ended") }
-        end(handle, .memberFenced, NativeAPI.fencedDetail(worker: member.worker, group: member.group))
+        end(handle, .memberFenced, HTTPAPI.fencedDetail(worker: member.worker, group: member.group))
     }
 
     /// Ends a hold's stream with an error, because the resource is, or may be, no longer held.
@@ -184,8 +185,10 @@ final class HoldManager: LoopComponent {
     }
 
     /// Releases a hold. If other users have attached something meanwhile, the lease is left to expire.
-    func release(_ hold: Hold, of handle: RequestHandle) {
-        guard let command = hold.atEnd, permissions.denial(ofEnd: command, on: handle) == nil else { return }
+    func release(_ hold: LeaseHold, of handle: RequestHandle) {
+        guard let command = hold.onDisconnect, permissions.denial(ofEnd: command, on: handle) == nil else {
+            return
+        }
         submitter.submitInternal(command)
     }
 
@@ -193,7 +196,7 @@ final class HoldManager: LoopComponent {
     func endAll() {
         for handle in table.handles {
             remove(handle)
-            transport.endStream(handle, responder.nativeAPI.byeLine())
+            transport.endStream(handle, responder.nativeAPI.shutdownLine())
         }
     }
 
@@ -201,7 +204,7 @@ final class HoldManager: LoopComponent {
     func heldLease(_ outcome: Outcome) -> Lease? {
         switch outcome {
         case .coordinated(.lease(.granted(let lease))), .coordinated(.lease(.renewed(let lease))): lease
-        case .coordinated(.seat(.granted(let grant))): grant.lease
+        case .coordinated(.lock(.granted(let grant))): grant.lease
         case .coordinated(.participant(.registered(_, let lease, _))): lease
         case .coordinated(.done(let result)):
             if case .joined(_, let lease, _)? = result.value as? GroupOutcome { lease } else { nil }
@@ -236,7 +239,7 @@ final class HoldManager: LoopComponent {
 extension HeldMember {
     /// The member that a request has added or renewed, if any.
     init?(_ outcome: Outcome) {
-        guard case .joined(let assignment, _, _)? = outcome.given(GroupOutcome.self) else { return nil }
+        guard case .joined(let assignment, _, _)? = outcome.output(GroupOutcome.self) else { return nil }
         self.init(
             group: assignment.group, worker: assignment.worker, generation: assignment.generation)
     }

@@ -16,7 +16,7 @@ protocol HostedReplicaDelegate {
     /// A snapshot has replaced the state, so changes were missed.
     func stateReplaced()
     /// Completes the removal of logged messages from an inbox.
-    func finishRemoval(_ removal: PendingRequest.Taking, count: Int, failure: ProblemCode?)
+    func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?)
     /// Continues a request other than a read, after its read index was confirmed or could not be.
     func resume(_ request: PendingRequest, failure: ProblemCode?)
 }
@@ -137,16 +137,16 @@ final class HostedReplica: LoopComponent {
     private func perform(_ effect: NodeEffect, _ delegate: some HostedReplicaDelegate) {
         guard case .client(let replicaEffect) = effect else { return delegate.perform(effect) }
         switch replicaEffect {
-        case .answered(let token, let id, let outcome): finishWrite(token, id, outcome, delegate)
-        case .refused(let token, let id, let rejection): failWrite(token, id, rejection, delegate)
+        case .applied(let token, let id, let outcome): finishWrite(token, id, outcome, delegate)
+        case .rejected(let token, let id, let rejection): failWrite(token, id, rejection, delegate)
         case .settled(let id, let outcome): coordination.settle(id, outcome)
         case .changed(let row): rowChanged(row, delegate)
         case .stepped(let step):
-            metrics.stepped(step)
+            metrics.recordCoordination(step)
             transitions.record(step)
         case .replaced: stateReplaced(delegate)
         case .readable(let token): finishRead(token, delegate)
-        case .readRefused(let token, let rejection): failRead(token, rejection, delegate)
+        case .readRejected(let token, let rejection): failRead(token, rejection, delegate)
         case .transferEnded(let target, let outcome): leadership.endTransfer(to: target, outcome)
         case .transition(let transition): leadership.recordTransition(transition)
         case .deliver, .messageEnded, .announced, .traced: delegate.perform(effect)
@@ -161,17 +161,18 @@ final class HostedReplica: LoopComponent {
         case .write(let handle, let plan): writes.finish(plan, id, outcome, on: handle)
         case .importing(let importing): imports.advance(importing, after: .outcome(outcome))
         case .renewal(let handle, let start): holds.finishRenewal(of: handle, since: start, outcome)
-        case .taking(let removal):
-            guard case .coordinated(.participant(.taken(let count))) = outcome else {
+        case .removingMessages(let removal):
+            guard case .coordinated(.participant(.consumed(let count))) = outcome else {
                 return delegate.finishRemoval(removal, count: 0, failure: .internal)
             }
             delegate.finishRemoval(removal, count: count, failure: nil)
-        case .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended, nil: break
+        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret, .background, nil:
+            break
         }
     }
 
     private func failWrite(
-        _ token: UInt64, _ id: RequestID, _ rejection: WriteRefusal, _ delegate: some HostedReplicaDelegate
+        _ token: UInt64, _ id: RequestID, _ rejection: WriteRejection, _ delegate: some HostedReplicaDelegate
     ) {
         let (code, detail): (ProblemCode, String?) =
             switch rejection {
@@ -184,9 +185,10 @@ final class HostedReplica: LoopComponent {
         switch core.pending.remove(token) {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
-        case .taking(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
+        case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
         // A renewal is retried until the hold expires.
-        case .renewal, .read, .local, .message, .messages, .log, .asking, .arriving, .secret, .unattended,
+        case .renewal, .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
+            .background,
             nil:
             break
         }
@@ -201,7 +203,8 @@ final class HostedReplica: LoopComponent {
         }
     }
 
-    private func failRead(_ token: UInt64, _ rejection: ReadRefusal, _ delegate: some HostedReplicaDelegate) {
+    private func failRead(_ token: UInt64, _ rejection: ReadRejection, _ delegate: some HostedReplicaDelegate)
+    {
         let code: ProblemCode =
             switch rejection {
             case .noLeader: .noLeader
@@ -217,7 +220,7 @@ final class HostedReplica: LoopComponent {
 
     /// Handles a change of a resource's row. A lease that has ended also ends the stream that held it.
     private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
-        streams.stir(.seat(row))
+        streams.wake(.lock(row))
         coordination.retryOldest(at: row)
         waiters.wake(.polled(row))
         if row.isGroupMember { holds.groupMemberChanged(row) }
@@ -228,7 +231,7 @@ final class HostedReplica: LoopComponent {
     /// Rechecks all waiters and holds after a snapshot replaced the state, because their notifications were
     /// missed.
     private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
-        streams.stirAll()
+        streams.wakeAll()
         holds.stateReplaced()
         for row in waiters.rows { coordination.retryOldest(at: row) }
         delegate.stateReplaced()
@@ -249,7 +252,7 @@ final class HostedReplica: LoopComponent {
         longPolls.resumeDue()
         holds.endAll()
         watches.endAll()
-        streams.stirAll()
+        streams.wakeAll()
     }
 
     /// Ends the holds and long polls that have begun since ``endLongRequests()``.

@@ -46,20 +46,20 @@ final class LeadershipHandler: EnvironmentAccess {
         }
         var target: NodeID?
         if let name = plan.to {
-            guard let member = roster.member(named: name) else { return finish(.unknownMember(name)) }
+            guard let member = memberList.member(named: name) else { return finish(.unknownMember(name)) }
             target = member.id
         }
         guard let leader = core.leaderHint, quorum.failureReason == nil else {
             return responder.reject(handle, .noLeader, plan.traits)
         }
-        if let name = plan.to, core.node.replica.keyspace.memberList.member(named: name)?.part == .learner {
-            return finish(.refused("\(name) can't lead: it is a learner"))
+        if let name = plan.to, core.node.replica.keyspace.memberList.member(named: name)?.role == .learner {
+            return finish(.rejected("\(name) can't lead: it is a learner"))
         }
         if plan.to == leader.name {
             return finish(.transferred(from: leader.name, to: leader.name, term: core.node.replica.raft.term))
         }
         if core.node.replica.raft.role == .leader {
-            guard roster.members.count > 1 else { return finish(.refused("there is no other member")) }
+            guard memberList.members.count > 1 else { return finish(.rejected("there is no other member")) }
             core.step(.transferLeadership(to: target))
         } else {
             switch plan.routing {
@@ -70,7 +70,7 @@ final class LeadershipHandler: EnvironmentAccess {
                         target: plan.target, traits: plan.traits, context: core.responseContext()))
             case .never: return responder.reject(handle, .notLeader, plan.traits)
             case .forward:
-                guard let member = roster.member(named: leader.name) else { return finish(.timedOut) }
+                guard let member = memberList.member(named: leader.name) else { return finish(.timedOut) }
                 peerSender.send(.transfer(to: target), to: member.id)
             }
         }
@@ -88,9 +88,9 @@ final class LeadershipHandler: EnvironmentAccess {
             outcome =
                 plan.to ?? leader.name == leader.name
                 ? .transferred(from: from, to: leader.name, term: core.node.replica.raft.term)
-                : .refused("\(leader.name) was elected instead")
+                : .rejected("\(leader.name) was elected instead")
         } else if let reason = failedTransfer, core.node.replica.raft.term == term {
-            outcome = .refused(reason)
+            outcome = .rejected(reason)
         } else if isOver {
             outcome = .timedOut
         } else {
@@ -102,41 +102,41 @@ final class LeadershipHandler: EnvironmentAccess {
     }
 
     func endTransfer(to target: NodeID?, _ outcome: Consensus.TransferOutcome) {
-        let name = target.flatMap { roster.member($0)?.name } ?? "no member"
+        let name = target.flatMap { memberList.member($0)?.name } ?? "no member"
         switch outcome {
         case .newTerm, .alreadyLeader, .superseded, .steppedDown: return
         case .notLeader: failedTransfer = "this node is not the leader"
         case .noSuchVoter: failedTransfer = "\(name) can't lead"
         case .timedOut: failedTransfer = "\(name) did not take over within an election timeout"
         }
-        waiters.isStirred = true
+        waiters.needsRecheck = true
         longPolls.resumeDue()
         failedTransfer = nil
     }
 
     /// Handles a change of the role, the term or the leader.
     func recordTransition(_ transition: Consensus.Transition) {
-        let leader = transition.leader.flatMap { roster.member($0) }
+        let leader = transition.leader.flatMap { memberList.member($0) }
         if leader?.name != core.leaderHint?.name || transition.to == .leader {
             core.leaderSince = leader == nil ? nil : wall
         }
-        core.leaderHint = leader.map { AnswerContext.Leader(name: $0.name, url: $0.clientURL) }
+        core.leaderHint = leader.map { ResponseContext.Leader(name: $0.name, url: $0.clientURL) }
         var reason = transition.reason.description
-        for member in roster.members {
+        for member in memberList.members {
             for word in ["leader", "from", "by"] where reason.hasSuffix("\(word) \(member.id)") {
                 reason = reason.dropLast("\(member.id)".count) + member.name
             }
         }
-        var step = TransitionTrail.Step(
+        var step = TransitionLog.Step(
             .raft, of: configuration.name, from: transition.from, to: transition.to, transition.reason.cause,
             reason: reason
         ).with("term", .number(transition.term.rawValue))
         if let leader { step = step.with("leader", .text(leader.name)) }
         transitions.record(step)
         waiters.wake(.transition)
-        waiters.isStirred = true
-        metrics.transitioned(transition)
-        if leader != nil { doctor.led(in: transition.term, at: now) }
+        waiters.needsRecheck = true
+        metrics.recordTransition(transition)
+        if leader != nil { doctor.recordLeader(in: transition.term, at: now) }
         if transition.from != transition.to {
             report(
                 .transition(

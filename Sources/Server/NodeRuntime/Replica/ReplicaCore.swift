@@ -13,21 +13,23 @@ final class ReplicaCore: EnvironmentAccess {
     /// Never bind this to a variable on a hot path: a copy retains every buffer of the store.
     var node: Node
     /// Whether the node may vote, and its progress towards that.
-    var eligibility: Entitlement
+    var eligibility: VoteEligibility
     var pending = RequestTable()
-    var leaderHint: AnswerContext.Leader?
+    var leaderHint: ResponseContext.Leader?
     var leaderSince: WallTime?
     /// Why clients are rejected; follows `node.outOfService` at the end of a turn.
     var outOfService: OutOfService?
-    private var requestIDs: RequestIDs
+    private var requestIDs: RequestIDGenerator
 
-    init(environment: NodeEnvironment, replica: consuming Replica, eligibility: Entitlement, seed: UInt64) {
+    init(environment: NodeEnvironment, replica: consuming Replica, eligibility: VoteEligibility, seed: UInt64)
+    {
         self.environment = environment
         self.eligibility = eligibility
         node = Node(
-            cluster: environment.roster.cluster, peers: environment.roster.peers.map(\.id), replica: replica,
+            cluster: environment.memberList.cluster, peers: environment.memberList.peers.map(\.id),
+            replica: replica,
             incarnation: Entropy.seed())
-        requestIDs = RequestIDs(seed: seed)
+        requestIDs = RequestIDGenerator(seed: seed)
     }
 
     /// Passes an event to the node. Its effects are performed at the end of the turn.
@@ -41,8 +43,8 @@ final class ReplicaCore: EnvironmentAccess {
     func nextRequestID() -> RequestID { requestIDs.next(at: wall) }
 
     /// Returns the node state that every response includes.
-    func responseContext() -> AnswerContext {
-        AnswerContext(
+    func responseContext() -> ResponseContext {
+        ResponseContext(
             revision: node.replica.keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
     }
 
@@ -51,7 +53,7 @@ final class ReplicaCore: EnvironmentAccess {
     var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
 
     /// Why the node has no vote; nil if it has one.
-    var missingVote: String? { eligibility.missingVote { name(of: $0) } }
+    var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
 
     /// Returns a function that gives a replicated timer's remaining time by this node's clock.
     func timeLeft() -> @Sendable (UInt64) -> Int64? {

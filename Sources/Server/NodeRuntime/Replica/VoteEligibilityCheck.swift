@@ -8,7 +8,7 @@ import Replication
 import WAL
 
 /// Asks the peers at startup whether the cluster is new, and whether they remember more of this node than its
-/// data directory holds. `Entitlement` decides; this is its I/O.
+/// data directory holds. `VoteEligibility` decides; this is its I/O.
 final class VoteEligibilityCheck: LoopComponent {
     /// The route at which a node that has just started polls its peers.
     static let path = "/peer/standing"
@@ -49,17 +49,17 @@ final class VoteEligibilityCheck: LoopComponent {
     }
 
     private func advance() {
-        for (peer, number) in core.eligibility.questions(at: now) {
-            guard let member = roster.member(peer) else { continue }
+        for (peer, number) in core.eligibility.dueQueries(at: now) {
+            guard let member = memberList.member(peer) else { continue }
             let url = member.url + Self.path + validator.historyQuery
             _ = peerChannel.post(
                 .send(
                     peer: peer, batch: Self.firstQueryNumber | number, url: url,
-                    body: validator.queryBody(from: roster.own, to: peer)))
+                    body: validator.queryBody(from: memberList.localID, to: peer)))
         }
         log(
             core.eligibility.progress(
-                &core.node, at: now, wall: logTime, folder: configuration.dataDirectory, on: PosixDisk()))
+                &core.node, at: now, wall: logTime, directory: configuration.dataDirectory, on: PosixDisk()))
         guard let missingVote = core.missingVote else { return }
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
@@ -68,7 +68,7 @@ final class VoteEligibilityCheck: LoopComponent {
         }
     }
 
-    private func log(_ event: Entitlement.News?) {
+    private func log(_ event: VoteEligibility.Change?) {
         switch event {
         case .rejoins(isOldCopy: true):
             report(
@@ -80,7 +80,7 @@ final class VoteEligibilityCheck: LoopComponent {
                 .warning(
                     "the data directory is new, but the cluster is not: this node has no vote until it "
                         + "has caught up"))
-        case .isBack: report(.warning("this node has caught up and has its vote back"))
+        case .rejoined: report(.warning("this node has caught up and has its vote back"))
         case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
         case nil: break
         }
@@ -94,16 +94,16 @@ final class VoteEligibilityCheck: LoopComponent {
             return responder.rejectPeer(
                 handle, .misdirectedHost, "node \(id) \(PeerValidator.removalMessage)")
         }
-        guard let peer = roster.peers.first(where: { $0.id == id }) else {
+        guard let peer = memberList.peers.first(where: { $0.id == id }) else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "the request is for another node; this is \(roster.own)")
+                handle, .misdirectedHost, "the request is for another node; this is \(memberList.localID)")
         }
         // The peer may have moved. If its old URL does not respond, the new one is tried.
-        if let url = request.fieldText("parley-peer-url"), url != roster.member(peer.id)?.url {
-            environment.roster.announce(url, for: peer.id)
+        if let url = request.fieldText("parley-peer-url"), url != memberList.member(peer.id)?.url {
+            environment.memberList.announce(url, for: peer.id)
             peerSender.greet(peer.id)
         }
-        let reply = core.eligibility.testimony(of: core.node, for: peer.id)
+        let reply = core.eligibility.stateReply(of: core.node, for: peer.id)
         let response = Response(status: 200, contentType: "text/plain", body: reply.encode())
         transport.respond(to: handle, response)
     }
@@ -111,12 +111,12 @@ final class VoteEligibilityCheck: LoopComponent {
     /// Handles a transport report if it belongs to a startup poll, and returns whether it did.
     func handleReport(_ event: PeerReport) -> Bool {
         switch event {
-        case .answered(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
-            var reply = status == 200 ? Testimony(decoding: body) : nil
+        case .responded(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
+            var reply = status == 200 ? PeerStateReply(decoding: body) : nil
             // The previous release responds like this to an unknown peer route. The status alone is not
             // enough, because any server may return 404.
             if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
-                reply = .unaware
+                reply = .unsupported
                 formatLevels.recordLegacyPeer()
             }
             recordReply(reply, to: batch, from: peer)
@@ -131,9 +131,9 @@ final class VoteEligibilityCheck: LoopComponent {
         return true
     }
 
-    private func recordReply(_ reply: Testimony?, to batch: UInt64, from peer: NodeID) {
+    private func recordReply(_ reply: PeerStateReply?, to batch: UInt64, from peer: NodeID) {
         log(
-            core.eligibility.take(
+            core.eligibility.handle(
                 reply, to: batch ^ Self.firstQueryNumber, from: peer, &core.node, at: now, wall: logTime))
     }
 }

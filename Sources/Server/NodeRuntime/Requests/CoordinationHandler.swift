@@ -12,7 +12,7 @@ final class CoordinationHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let waiters: Waiters
     private let outbox: Outbox
     private let tracer: RequestTracer
@@ -27,7 +27,7 @@ final class CoordinationHandler: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, waiters: Waiters, outbox: Outbox, tracer: RequestTracer,
+        inFlight: InFlightRequests, waiters: Waiters, outbox: Outbox, tracer: RequestTracer,
         responder: Responder, permissions: PermissionChecker, submitter: CommandSubmitter,
         explainer: WriteExplainer, rateLimits: RateLimitEnforcer, staleness: StalenessPolicy,
         longPolls: LongPollManager, holds: HoldManager
@@ -53,7 +53,7 @@ final class CoordinationHandler: EnvironmentAccess {
     func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
         // This waiter has no deadline, so the node must be shutting down.
         longPolls.cancel(waiter)
-        let code = plan.once == nil ? ProblemCode.shuttingDown : .outcomeUnknown
+        let code = plan.idempotencyKey == nil ? ProblemCode.shuttingDown : .outcomeUnknown
         responder.reject(waiter.handle, code, plan.traits, requestID: request)
     }
 
@@ -61,7 +61,7 @@ final class CoordinationHandler: EnvironmentAccess {
     func timeOut(_ waiter: Waiter, plan: WritePlan) {
         if let outage = staleness.outage(maxLag: .zero) { return longPolls.fail(waiter, outage) }
         transport.watch(waiter.handle, false)
-        guard let outcome = plan.repeats?.nothing else { return }
+        guard let outcome = plan.retry?.emptyOutcome else { return }
         responder.send(
             waiter.handle,
             responder.api.render(write: plan, outcome: outcome, context: core.responseContext()))
@@ -73,7 +73,7 @@ final class CoordinationHandler: EnvironmentAccess {
         _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
     ) {
         guard transport.isWaiting(handle) else {
-            waiters.finishTry(handle)
+            waiters.finishRetry(handle)
             return releaseUnclaimed(plan, id, outcome)
         }
         if parkForRetry(plan, outcome, on: handle) { return }
@@ -96,13 +96,13 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Releases what a client acquired if it disconnected before the response. With an idempotency key it may
     /// retry instead.
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
-        guard plan.once == nil else { return }
+        guard plan.idempotencyKey == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
         // A lease that was only renewed may be another user's, and the caller is no longer known.
         if case .coordinated(.lease(.renewed)) = outcome, core.node.replica.keyspace.access.isEnabled {
             return
         }
-        guard plan.hold?.endsAtOnce == true, let lease = holds.heldLease(outcome) else { return }
+        guard plan.hold?.revokesOnDisconnect == true, let lease = holds.heldLease(outcome) else { return }
         submitter.submitInternal(.act(AnyAction(RevokeLease(id: lease.id))))
     }
 
@@ -114,12 +114,12 @@ final class CoordinationHandler: EnvironmentAccess {
         guard transport.isWaiting(handle) else { return }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
             // With an idempotency key the client may retry and keep its queue position.
-            if plan.once == nil { submitter.abandon(request) }
+            if plan.idempotencyKey == nil { submitter.abandon(request) }
             return
         }
         waiters.insert(
             Waiter(
-                handle: handle, cause: .end(of: request, plan, isRepeat: isRepeat), deadline: .never))
+                handle: handle, cause: .completion(of: request, plan, isRepeat: isRepeat), deadline: .never))
         tracer.markParked(handle)
         transport.watch(handle)
     }
@@ -127,7 +127,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Responds to the clients of a queued request that has completed.
     func settle(_ id: RequestID, _ outcome: Outcome) {
         for waiter in waiters.take(endOf: id) {
-            guard case .end(_, let plan, let isRepeat) = waiter.cause else { continue }
+            guard case .completion(_, let plan, let isRepeat) = waiter.cause else { continue }
             longPolls.dropIfSilent(waiter.handle)
             transport.watch(waiter.handle, false)
             finish(
@@ -139,13 +139,13 @@ final class CoordinationHandler: EnvironmentAccess {
     /// unnoticed.
     func stateReplaced() {
         for request in waiters.requests {
-            switch core.node.replica.keyspace.seatOutcome(of: request) {
+            switch core.node.replica.keyspace.lockOutcome(of: request) {
             case .waiting: continue
-            case .granted(let grant): settle(request, .coordinated(.seat(.granted(grant))))
+            case .granted(let grant): settle(request, .coordinated(.lock(.granted(grant))))
             default:
                 // The outcome is no longer recorded. A barrier party that arrives again learns its status.
                 for waiter in waiters.take(endOf: request) {
-                    guard case .end(_, let plan, _) = waiter.cause else { continue }
+                    guard case .completion(_, let plan, _) = waiter.cause else { continue }
                     transport.watch(waiter.handle, false)
                     responder.reject(waiter.handle, .outcomeUnknown, plan.traits, requestID: request)
                 }
@@ -156,20 +156,20 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Returns whether a request with an empty result now waits: for a message, or for the queue itself,
     /// which its first message creates.
     private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
-        guard let options = plan.repeats else { return false }
+        guard let options = plan.retry else { return false }
         guard outcome.isEmptyReceive || outcome.isMissingQueue else {
-            waiters.finishTry(handle)
+            waiters.finishRetry(handle)
             for row in plan.awaitedRows { retryOldest(at: row) }
             return false
         }
-        let start = inFlight[handle]?.began ?? now
-        let end = waiters.waitEnd(of: handle, options, since: start)
+        let start = inFlight[handle]?.startedAt ?? now
+        let end = waiters.waitDeadline(of: handle, options, since: start)
         guard now < end, !environment.isStopping, !waiters.isFull else { return false }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
-            waiters.finishTry(handle)
+            waiters.finishRetry(handle)
             return true
         }
-        waiters.insert(Waiter(handle: handle, cause: .turn(at: options.row, plan), deadline: end))
+        waiters.insert(Waiter(handle: handle, cause: .retry(at: options.row, plan), deadline: end))
         tracer.markParked(handle)
         transport.watch(handle)
         return true
@@ -178,7 +178,7 @@ final class CoordinationHandler: EnvironmentAccess {
     /// Called when a request is rejected. If it was a retry, the next waiter retries after a short delay,
     /// because without a leader or under overload all of them would be rejected.
     func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
-        guard waiters.finishTry(handle) else { return }
+        guard waiters.finishRetry(handle) else { return }
         for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
     }
 
@@ -190,14 +190,14 @@ final class CoordinationHandler: EnvironmentAccess {
         guard keyspace.mayHaveWork(at: row) else { return }
         var oldest: (handle: RequestHandle, plan: WritePlan)?
         repeat {
-            oldest = waiters.takeOldest(at: row) { $0.mayFind(in: keyspace) }
+            oldest = waiters.takeOldest(at: row) { $0.retryMaySucceed(in: keyspace) }
         } while oldest.map { longPolls.dropIfSilent($0.handle) } ?? false
         guard let (handle, plan) = oldest else { return }
         let id = core.nextRequestID()
-        inFlight.note(id, on: handle)
+        inFlight.record(id, on: handle)
         submitter.submit(
             plan.operation(at: core.node.replica.keyspace.revision),
             token: core.pending.insert(.write(handle, plan)), id: id,
-            deadline: now + plan.timeout, once: plan.once, on: handle)
+            deadline: now + plan.timeout, idempotencyKey: plan.idempotencyKey, on: handle)
     }
 }

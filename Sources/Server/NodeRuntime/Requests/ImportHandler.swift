@@ -30,13 +30,13 @@ final class ImportHandler: LoopComponent {
     func begin(_ plan: ImportPlan, on handle: RequestHandle) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
         advance(
-            PendingRequest.Importing(
+            PendingRequest.ImportState(
                 handle: handle, plan: plan, deadline: now + plan.timeout,
                 requestID: nextID(on: handle)))
     }
 
     private func nextID(on handle: RequestHandle) -> RequestID {
-        core.nextRequestID().sent(by: callers.known(on: handle))
+        core.nextRequestID().sent(by: callers.resolvedPrincipal(on: handle))
     }
 
     /// Advances each paused import by one step.
@@ -45,7 +45,7 @@ final class ImportHandler: LoopComponent {
     }
 
     /// Advances an import by one step, given the outcome of its last command if it had one.
-    func advance(_ importing: PendingRequest.Importing, after outcome: BatchOutcome? = nil) {
+    func advance(_ importing: PendingRequest.ImportState, after outcome: BatchOutcome? = nil) {
         let start = Clock.now()
         if let outcome { importing.plan.record(outcome) }
         let step = importing.plan.next()
@@ -54,10 +54,10 @@ final class ImportHandler: LoopComponent {
         let handle = importing.handle
         switch step {
         case .pause: core.pending.pause(importing)
-        case .commit(let batch, let once):
+        case .commit(let batch, let idempotencyKey):
             submitter.submit(
                 batch.operation, token: core.pending.insert(.importing(importing)), id: nextID(on: handle),
-                deadline: importing.deadline, once: once, on: handle)
+                deadline: importing.deadline, idempotencyKey: idempotencyKey, on: handle)
         case .finish:
             if let code = importing.plan.failure {
                 return responder.reject(handle, code, importing.plan.traits, requestID: importing.requestID)

@@ -10,7 +10,7 @@ struct LongRead: Sendable {
     let handle: RequestHandle
     let plan: ReadPlan
     let keyspace: Keyspace
-    var context: AnswerContext
+    var context: ResponseContext
     /// Until when the read may wait for a change, and whether that time has passed.
     let deadline: Instant
     let isFinal: Bool
@@ -19,18 +19,18 @@ struct LongRead: Sendable {
 struct LongReadResult: Sendable {
     let handle: RequestHandle
     let plan: ReadPlan
-    let answer: ReadAnswer
+    let response: ReadResult
     let deadline: Instant
 }
 
 /// The thread that renders large responses, one at a time.
 struct ReadLoop: ~Copyable {
-    private let api: NativeAPI
+    private let api: HTTPAPI
     /// Nil ends the thread.
     private let inbox: Mailbox<LongRead?>
     private let reports: Mailbox<NodeInput>
 
-    init(api: NativeAPI, inbox: Mailbox<LongRead?>, reports: Mailbox<NodeInput>) {
+    init(api: HTTPAPI, inbox: Mailbox<LongRead?>, reports: Mailbox<NodeInput>) {
         self.api = api
         self.inbox = inbox
         self.reports = reports
@@ -41,15 +41,15 @@ struct ReadLoop: ~Copyable {
         var batch: [LongRead?] = []
         while true {
             inbox.wait(until: .never, into: &batch)
-            for place in batch.indices {
+            for index in batch.indices {
                 // Release the state promptly: the store copies on write while another reference exists.
-                guard let read = batch[place].take() else { return }
-                let answer = api.render(
+                guard let read = batch[index].take() else { return }
+                let response = api.render(
                     read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
                 reports.deliver(
                     .read(
                         LongReadResult(
-                            handle: read.handle, plan: read.plan, answer: answer,
+                            handle: read.handle, plan: read.plan, response: response,
                             deadline: read.deadline)))
             }
             batch.removeAll(keepingCapacity: true)
@@ -58,51 +58,51 @@ struct ReadLoop: ~Copyable {
 }
 
 /// A response body that is sent in chunks.
-struct LongBody: Sendable {
+struct ChunkedBody: Sendable {
     enum Source: Sendable {
         /// Lines that are rendered as the client reads them.
         case lines(RangeLines)
         /// An already rendered body, and the number of bytes sent.
-        case bytes([UInt8], given: Int)
+        case bytes([UInt8], sent: Int)
     }
 
     private var source: Source
     /// A chunk that the connection could not accept yet.
-    private(set) var waiting: [UInt8]?
+    private(set) var pendingChunk: [UInt8]?
 
     init(_ source: Source) { self.source = source }
 
     /// Larger bodies are sent in chunks even if they are already rendered.
-    static var least: Int { 4 << 20 }
+    static var threshold: Int { 4 << 20 }
     /// The chunk size in bytes.
-    static var part: Int { 128 << 10 }
+    static var chunkBytes: Int { 128 << 10 }
 
     /// The memory that the body occupies, in bytes.
     var byteCount: Int {
-        if case .bytes(let bytes, _) = source { bytes.count } else { waiting?.count ?? 0 }
+        if case .bytes(let bytes, _) = source { bytes.count } else { pendingChunk?.count ?? 0 }
     }
 
     /// Whether the next chunk has to be rendered, which takes more memory.
     var needsMemory: Bool {
-        if case .lines = source { waiting == nil } else { false }
+        if case .lines = source { pendingChunk == nil } else { false }
     }
 
     /// Returns the next chunk; nil at the end.
     mutating func next() -> [UInt8]? {
-        if let waiting = waiting.take() { return waiting }
+        if let pendingChunk = pendingChunk.take() { return pendingChunk }
         switch source {
         case .lines(var lines):
-            let part = lines.next()
+            let chunk = lines.next()
             source = .lines(lines)
-            return part
-        case .bytes(let bytes, let given):
-            guard given < bytes.count else { return nil }
-            let end = min(given + Self.part, bytes.count)
-            source = .bytes(bytes, given: end)
-            return Array(bytes[given..<end])
+            return chunk
+        case .bytes(let bytes, let sent):
+            guard sent < bytes.count else { return nil }
+            let end = min(sent + Self.chunkBytes, bytes.count)
+            source = .bytes(bytes, sent: end)
+            return Array(bytes[sent..<end])
         }
     }
 
     /// Keeps a chunk until the connection has sent everything before it.
-    mutating func putBack(_ part: [UInt8]) { waiting = part }
+    mutating func putBack(_ chunk: [UInt8]) { pendingChunk = chunk }
 }

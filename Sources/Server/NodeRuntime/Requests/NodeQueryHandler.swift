@@ -12,8 +12,8 @@ final class NodeQueryHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let waiters: Waiters
-    private let trail: TransitionTrail
-    private let datagrams: Datagrams
+    private let trail: TransitionLog
+    private let datagrams: DatagramTransport
     private let diskQueue: Mailbox<LogCommand>
     private let quorum: QuorumMonitor
     private let clocks: ClockService
@@ -29,8 +29,9 @@ final class NodeQueryHandler: EnvironmentAccess {
     private let exporter: MetricsExporter
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, trail: TransitionTrail,
-        datagrams: Datagrams, diskQueue: Mailbox<LogCommand>, quorum: QuorumMonitor, clocks: ClockService,
+        environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, trail: TransitionLog,
+        datagrams: DatagramTransport, diskQueue: Mailbox<LogCommand>, quorum: QuorumMonitor,
+        clocks: ClockService,
         responder: Responder, longPolls: LongPollManager, directory: ParticipantDirectory,
         inboxReader: InboxReader, participants: ParticipantHandler, consistency: ConsistencyChecker,
         statusReporter: StatusReporter, downloads: BackupDownloads, diagnostics: DiagnosticsEndpoint,
@@ -83,7 +84,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         let known = plan.freshness.minRevision ?? .zero
         let isAhead = known > core.node.replica.keyspace.revision
         if isAhead, plan.freshness.level == .linearizable {
-            let detail = NativeAPI.otherHistory(than: known, core.node.replica.keyspace.revision)
+            let detail = HTTPAPI.otherHistory(than: known, core.node.replica.keyspace.revision)
             return responder.reject(handle, .futureRevision, plan.traits, detail: detail)
         }
         let isUnsure = isAhead || plan.view.names.contains { directory.home(of: $0) == nil }
@@ -99,7 +100,7 @@ final class NodeQueryHandler: EnvironmentAccess {
                 handle, .transition(plan, known: trail.last(of: .raft)), until: now + wait, plan.traits)
         case .snapshot:
             longPolls.park(handle, .snapshot(plan, nil), until: now + plan.freshness.timeout, plan.traits)
-            waiters.isStirred = true
+            waiters.needsRecheck = true
         case .backup(let query): downloads.serve(query, plan, on: handle)
         case .doctor: diagnostics.serve(plan.traits, on: handle)
         case .verify: consistency.verify(plan, on: handle)
@@ -110,7 +111,7 @@ final class NodeQueryHandler: EnvironmentAccess {
             let end = min(first + UInt64(limit), core.node.replica.raft.durableIndex.next)
             let token = core.pending.insert(.log(handle, plan))
             guard first < end else { return respondWithLog(token, []) }
-            diskQueue.deliver(.show(token: token, first..<end))
+            diskQueue.deliver(.inspect(token: token, first..<end))
         default:
             respond(plan, on: handle)
         }
@@ -119,12 +120,12 @@ final class NodeQueryHandler: EnvironmentAccess {
     private func respond(_ plan: LocalPlan, on handle: RequestHandle) {
         var status = statusReporter.status()
         if let name = plan.view.participant {
-            status.whereabouts = directory.location(of: name)
-            if status.whereabouts == .here, !participants.serve(plan, &status, on: handle) { return }
+            status.participantLocation = directory.location(of: name)
+            if status.participantLocation == .local, !participants.serve(plan, &status, on: handle) { return }
         }
         switch plan.view {
         // At the end of a turn the term may already be new while the cached leader is still the old one.
-        case .leader where core.leaderHint?.name != core.node.replica.raft.leader.map(roster.name(of:)):
+        case .leader where core.leaderHint?.name != core.node.replica.raft.leader.map(memberList.name(of:)):
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         // A learner never campaigns, so it remembers a leader that is long gone.
         case .leader where core.leaderHint == nil || quorum.failureReason != nil:
@@ -132,9 +133,9 @@ final class NodeQueryHandler: EnvironmentAccess {
         case .transitions(let limit, _): status.transitions = trail.newest(limit, of: .raft)
         case .state:
             status.clock = clocks.status(after: .read)
-            datagrams.links.show(in: &status, roster)
+            datagrams.links.addStats(in: &status, memberList)
         case .clock(let question): status.clock = clocks.status(after: question)
-        case .gossip, .detector: status.gossip = datagrams.status(roster, at: now)
+        case .gossip, .detector: status.gossip = datagrams.status(memberList, at: now)
         case .metrics(let openMetrics):
             status.metrics = exporter.exposition(of: status, openMetrics: openMetrics)
         default: break

@@ -15,7 +15,7 @@ final class ReadHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let waiters: Waiters
     private let callers: Callers
     private let longReadQueue: Mailbox<LongRead?>
@@ -33,7 +33,7 @@ final class ReadHandler: LoopComponent {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, waiters: Waiters, callers: Callers, longReadQueue: Mailbox<LongRead?>,
+        inFlight: InFlightRequests, waiters: Waiters, callers: Callers, longReadQueue: Mailbox<LongRead?>,
         buffers: ResponseBuffers, responder: Responder, permissions: PermissionChecker,
         staleness: StalenessPolicy, longPolls: LongPollManager, streamer: StreamManager, watches: WatchManager
     ) {
@@ -65,7 +65,7 @@ final class ReadHandler: LoopComponent {
         switch render(plan, on: handle, context) {
         case .wait where isOver: confirmUnchanged(plan, waiter)
         case .wait: waiters.insert(waiter)
-        case .long: renderInBackground(plan, on: handle, context, until: waiter.deadline, isFinal: false)
+        case .offload: renderInBackground(plan, on: handle, context, until: waiter.deadline, isFinal: false)
         case let result: deliver(result, to: plan, on: handle)
         }
     }
@@ -96,7 +96,7 @@ final class ReadHandler: LoopComponent {
 
     /// Decides whether a read is served from the local state now, after a read round, or not at all.
     private func readPath(
-        _ freshness: Freshness, _ traits: RequestTraits, on handle: RequestHandle
+        _ freshness: ReadConsistency, _ traits: RequestTraits, on handle: RequestHandle
     ) -> ReadPath {
         switch freshness.level {
         case .linearizable where core.node.isRemoved:
@@ -131,9 +131,9 @@ final class ReadHandler: LoopComponent {
 
     /// Responds to a read, or makes it wait until its revision is reached or its key has changed.
     func attempt(
-        _ plan: ReadPlan, on handle: RequestHandle, consistency: AnswerContext.Consistency,
+        _ plan: ReadPlan, on handle: RequestHandle, consistency: ResponseContext.Consistency,
         since start: Instant,
-        readIndex: Instant.Span? = nil
+        readIndex: Instant.TimeAmount? = nil
     ) {
         if consistency == .stale, let wanted = plan.freshness.minRevision,
             core.node.replica.keyspace.revision < wanted
@@ -151,50 +151,50 @@ final class ReadHandler: LoopComponent {
 
     /// Responds to a read from the current state. A long poll waits for a change until `deadline`.
     private func respond(
-        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant
     ) {
         switch render(plan, on: handle, context) {
         case .wait: longPolls.park(handle, .change(plan), until: deadline, plan.traits)
-        case .long: renderInBackground(plan, on: handle, context, until: deadline, isFinal: false)
+        case .offload: renderInBackground(plan, on: handle, context, until: deadline, isFinal: false)
         case let result: deliver(result, to: plan, on: handle)
         }
     }
 
     /// Sends a read's result to the client. The result must be a response or a stream.
-    private func deliver(_ result: ReadAnswer, to plan: ReadPlan, on handle: RequestHandle) {
+    private func deliver(_ result: ReadResult, to plan: ReadPlan, on handle: RequestHandle) {
         switch result {
-        case .answer(let response) where !buffers.mayBuffer(response.body.count, on: handle):
+        case .response(let response) where !buffers.mayBuffer(response.body.count, on: handle):
             let detail = "too many large responses are waiting for their clients (--memory-limit)"
             responder.reject(handle, .overloaded, plan.traits, detail: detail)
-        case .answer(let response): responder.send(handle, response)
+        case .response(let response): responder.send(handle, response)
         case .stream(let head, let lines):
             permissions.recordVisibleKeys(of: plan, on: handle)
             responder.sendInParts(handle, head, .lines(lines))
         case .watch(let head, let request): watches.begin(handle, head, request, plan)
-        case .seatWatch(let head, let watch):
+        case .lockWatch(let head, let watch):
             staleness.set(maxLag: plan.freshness.maxLag, on: handle)
             streamer.begin(
-                SeatSource(
+                LockStateSource(
                     watch.view, states: streamer.lockStates, core: core, staleness: staleness,
-                    api: responder.nativeAPI), head, limit: watch.most, wait: watch.wait, plan.traits,
+                    api: responder.nativeAPI), head, limit: watch.maxItems, wait: watch.wait, plan.traits,
                 on: handle)
-        case .wait, .long: preconditionFailure("the read has no response to send")
+        case .wait, .offload: preconditionFailure("the read has no response to send")
         }
     }
 
     /// For `?explain`: the time spent on ReadIndex, and the total so far.
     private func explanation(
-        ofReadOn handle: RequestHandle, readIndex: Instant.Span? = nil
-    ) -> AnswerContext.Explanation {
-        var stages: [AnswerContext.Explanation.Stage] = []
+        ofReadOn handle: RequestHandle, readIndex: Instant.TimeAmount? = nil
+    ) -> ResponseContext.Explanation {
+        var stages: [ResponseContext.Explanation.Stage] = []
         if let readIndex { stages.append(.init(name: "readindex", duration: readIndex)) }
-        if let start = inFlight[handle]?.began {
+        if let start = inFlight[handle]?.startedAt {
             stages.append(.init(name: "total", duration: Clock.now() - start))
         }
         return .init(stages: stages)
     }
 
-    private func readContext(_ consistency: AnswerContext.Consistency) -> AnswerContext {
+    private func readContext(_ consistency: ResponseContext.Consistency) -> ResponseContext {
         var context = core.responseContext()
         context.time = wall
         context.consistency = consistency
@@ -204,25 +204,25 @@ final class ReadHandler: LoopComponent {
         return context
     }
 
-    func consistency(_ freshness: Freshness) -> AnswerContext.Consistency {
+    func consistency(_ freshness: ReadConsistency) -> ResponseContext.Consistency {
         freshness.level == .linearizable ? .linearizable : .stale
     }
 
     /// Renders the response to a read, filtered by the caller's current permissions.
     private func render(
-        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, isFinal: Bool = false
-    ) -> ReadAnswer {
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, isFinal: Bool = false
+    ) -> ReadResult {
         // Passed `inout`, because reading the property would copy the state.
-        func render(from node: inout Node) -> ReadAnswer {
+        func render(from node: inout Node) -> ReadResult {
             responder.api.render(
                 read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
-        guard let known = callers.known(on: handle) else { return render(from: &core.node) }
+        guard let known = callers.resolvedPrincipal(on: handle) else { return render(from: &core.node) }
         // Most reads finish before any permission changes.
         if !permissions.isCurrent(known), let rejection = callers[handle].flatMap(permissions.rejection(of:))
         {
-            return .answer(
-                responder.api.problem(NativeAPI.problem(rejection), traits: plan.traits, context: context))
+            return .response(
+                responder.api.problem(HTTPAPI.problem(rejection), traits: plan.traits, context: context))
         }
         switch plan.target {
         // The permission for the key was already checked, so nothing needs filtering.
@@ -245,16 +245,16 @@ final class ReadHandler: LoopComponent {
 
     /// Renders a read on the read thread, from the current state, so that only its client waits for it.
     private func renderInBackground(
-        _ plan: ReadPlan, on handle: RequestHandle, _ context: AnswerContext, until deadline: Instant,
+        _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant,
         isFinal: Bool
     ) {
-        guard core.node.replica.keyspace.isHistoryComplete || !plan.looksBack else {
+        guard core.node.replica.keyspace.isHistoryComplete || !plan.needsHistory else {
             return historicalReads.append((handle, plan, deadline))
         }
         var read = LongRead(
             handle: handle, plan: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
             deadline: deadline, isFinal: isFinal)
-        read.context.mayTakeLong = true
+        read.context.isOffloaded = true
         guard longReadQueue.post(read) else {
             return responder.reject(
                 handle, .overloaded, plan.traits, detail: "too many large listings are in progress")
@@ -267,13 +267,13 @@ final class ReadHandler: LoopComponent {
     func finishBackgroundRead(_ result: LongReadResult) {
         backgroundReadCount -= 1
         guard transport.isWaiting(result.handle) else { return }
-        if case .wait = result.answer {
+        if case .wait = result.response {
             let plan = result.plan
             // The next attempt is filtered by the permissions in effect at that time.
-            callers[result.handle]?.sight = nil
+            callers[result.handle]?.visibleRanges = nil
             return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
         }
-        deliver(result.answer, to: result.plan, on: result.handle)
+        deliver(result.response, to: result.plan, on: result.handle)
     }
 
     /// A long poll has timed out without a change. "Not modified" is a read like any other, and has to be as

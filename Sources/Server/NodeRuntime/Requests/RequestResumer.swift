@@ -48,11 +48,11 @@ final class RequestResumer: EnvironmentAccess {
         case .messages(let handle, let plans, let traits):
             if let failure { return responder.reject(handle, failure, traits) }
             messageSender.send(plans, traits, on: handle, isCurrent: true)
-        case .asking(let handle, let pending):
+        case .authorizing(let handle, let pending):
             if failure == nil { callers.readiness.confirm() }
             authenticator.retry(pending, on: handle, failure: failure ?? .noLeader)
-        case .arriving(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
-        case .read, .write, .importing, .log, .renewal, .taking, .secret, .unattended: break
+        case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
+        case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .background: break
         }
     }
 
@@ -70,8 +70,8 @@ final class RequestResumer: EnvironmentAccess {
         case .delivery(let plan, let id): messageSender.resume(waiter, plan: plan, id: id, isOver: isOver)
         case .transfer(let plan, let from, let term):
             leadership.resumeTransfer(plan, from: from, term: term, waiter, isOver: isOver)
-        case .end(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
-        case .turn(_, let plan): coordination.timeOut(waiter, plan: plan)
+        case .completion(let request, let plan, _): coordination.abort(waiter, request: request, plan: plan)
+        case .retry(_, let plan): coordination.timeOut(waiter, plan: plan)
         }
     }
 }

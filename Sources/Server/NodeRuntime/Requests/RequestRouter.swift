@@ -17,9 +17,9 @@ final class RequestRouter: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let callers: Callers
-    private let gate: Gate
+    private let gate: ConnectionAdmission
     private let tracer: RequestTracer
     private let clocks: ClockService
     private let responder: Responder
@@ -42,7 +42,8 @@ final class RequestRouter: EnvironmentAccess {
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, callers: Callers, gate: Gate, tracer: RequestTracer, clocks: ClockService,
+        inFlight: InFlightRequests, callers: Callers, gate: ConnectionAdmission, tracer: RequestTracer,
+        clocks: ClockService,
         responder: Responder, permissions: PermissionChecker, rateLimits: RateLimitEnforcer,
         reads: ReadHandler, imports: ImportHandler, writes: WriteHandler, leadership: LeadershipHandler,
         transitions: TransitionRecorder, authenticator: Authenticator, issuer: CredentialIssuer,
@@ -78,20 +79,24 @@ final class RequestRouter: EnvironmentAccess {
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
-        if gate.asksClients { gate.ask(forUsers: core.node.replica.keyspace.access.isEnabled) }
-        let visitor = transport.visitor(of: handle)
-        if let rejection = gate.refusal(of: request, from: visitor) {
+        if gate.requiresClientCertificate {
+            gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
+        }
+        let connectionInfo = transport.connectionInfo(of: handle)
+        if let rejection = gate.rejection(of: request, from: connectionInfo) {
             let audited = AuditedRequest(request)
-            inFlight.begin(RequestUnderWay(asked: audited, visitor: visitor, began: now), on: handle)
+            inFlight.begin(
+                InFlightRequest(audited: audited, connectionInfo: connectionInfo, startedAt: now), on: handle)
             return responder.send(handle, rejection)
         }
         if request.path.starts(with: "/peer/".utf8) { return peerRouter.route(request, on: handle) }
         let (hasUsers, isAuthKnown) = (
-            core.node.replica.keyspace.access.isFounded, permissions.knowsAuthState
+            core.node.replica.keyspace.access.isBootstrapped, permissions.knowsAuthState
         )
         let (plan, route) = responder.api.planAndRoute(for: request, defersBody: hasUsers || !isAuthKnown)
         let audited = AuditedRequest.of(request, plan, on: route)
-        inFlight.begin(RequestUnderWay(asked: audited, visitor: visitor, began: now), on: handle)
+        inFlight.begin(
+            InFlightRequest(audited: audited, connectionInfo: connectionInfo, startedAt: now), on: handle)
         if let trace = responder.nativeAPI.trace(of: request) {
             tracer.begin(trace, method: request.method, route: route, on: handle)
         }
@@ -103,17 +108,19 @@ final class RequestRouter: EnvironmentAccess {
         // Checked before authentication, which also depends on the state.
         if serviceState.rejects(plan, on: handle) { return }
 
-        if hasUsers || visitor.certificate != nil, !core.node.replica.keyspace.access.isEnabled {
+        if hasUsers || connectionInfo.certificate != nil, !core.node.replica.keyspace.access.isEnabled {
             inFlight[handle]?.keepHead(of: request)
         }
         if !isAuthKnown, let route,
-            !authenticator.allowsBeforeCatchUp(Asking(request: request, plan: plan, route: route), on: handle)
+            !authenticator.allowsBeforeCatchUp(
+                PendingAuthorization(request: request, plan: plan, route: route), on: handle)
         {
             return
         }
         if hasUsers {
             if let route, !authenticator.authorizeCached(request, plan, route, on: handle),
-                !authenticator.authorize(Asking(request: request, plan: plan, route: route), on: handle)
+                !authenticator.authorize(
+                    PendingAuthorization(request: request, plan: plan, route: route), on: handle)
             {
                 return
             }
@@ -128,7 +135,7 @@ final class RequestRouter: EnvironmentAccess {
         guard acceptsClock(of: request, on: handle) else { return }
         switch plan {
         case .deferred: preconditionFailure("the body is not parsed")
-        case .answer(var response):
+        case .response(var response):
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)
         case .write(let plan):
@@ -151,16 +158,17 @@ final class RequestRouter: EnvironmentAccess {
     }
 
     /// Parses the body of an authorized request, and checks the permissions that depend on the body.
-    private func parseBody(of request: Request, _ route: RoutePlace, on handle: RequestHandle) {
+    private func parseBody(of request: Request, _ route: RouteIndex, on handle: RequestHandle) {
         let plan = responder.api.plan(for: request)
-        inFlight[handle]?.asked = AuditedRequest.of(request, plan, on: route)
+        inFlight[handle]?.audited = AuditedRequest.of(request, plan, on: route)
         if serviceState.rejects(plan, on: handle) { return }
         if let caller = callers[handle],
             let required = authenticator.requiredPermissions(of: request, plan, route),
-            required != caller.needs
+            required != caller.requiredPermissions
         {
-            let pending = Asking(request: request, plan: plan, route: route)
-            guard authenticator.authorize(caller.who, required, pending, on: handle, isFresh: false) else {
+            let pending = PendingAuthorization(request: request, plan: plan, route: route)
+            guard authenticator.authorize(caller.principal, required, pending, on: handle, isFresh: false)
+            else {
                 return
             }
         }
@@ -181,7 +189,7 @@ final class RequestRouter: EnvironmentAccess {
                 return true
             } catch {
                 responder.send(
-                    handle, responder.nativeAPI.refuse(request, error, context: core.responseContext()))
+                    handle, responder.nativeAPI.reject(request, error, context: core.responseContext()))
                 return false
             }
         }

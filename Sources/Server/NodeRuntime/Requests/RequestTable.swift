@@ -9,7 +9,7 @@ enum PendingRequest {
     /// A write of one command.
     case write(RequestHandle, WritePlan)
     /// An import; its commands are committed one after the other.
-    case importing(Importing)
+    case importing(ImportState)
     /// A read that waits for its read round.
     case read(RequestHandle, ReadPlan, since: Instant)
     /// A linearizable request about the node.
@@ -23,17 +23,17 @@ enum PendingRequest {
     /// The renewal of a connection's held lease.
     case renewal(RequestHandle, since: Instant)
     /// The removal of logged messages from an inbox.
-    indirect case taking(Taking)
+    indirect case removingMessages(MessageRemoval)
     /// A request that has not been authorized yet.
-    indirect case asking(RequestHandle, Asking)
+    indirect case authorizing(RequestHandle, PendingAuthorization)
     /// A write for which a password is being hashed.
     indirect case secret(RequestHandle, SecretPlan)
     /// A large body that is still arriving from a client that may have no valid credentials.
-    case arriving(ConnectionID)
+    case largeBody(ConnectionID)
     /// A command that no client waits for.
-    case unattended
+    case background
 
-    struct Taking {
+    struct MessageRemoval {
         var inbox: String
         var numbers: [UInt64]
         /// The client that acknowledged them; nil if they were consumed on delivery.
@@ -41,7 +41,7 @@ enum PendingRequest {
     }
 
     /// A class, so that the growing response is never copied.
-    final class Importing {
+    final class ImportState {
         let handle: RequestHandle
         var plan: ImportPlan
         var deadline: Instant
@@ -57,14 +57,14 @@ enum PendingRequest {
     /// command's are checked when it is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
-        case .write(let handle, _), .asking(let handle, _), .secret(let handle, _):
+        case .write(let handle, _), .authorizing(let handle, _), .secret(let handle, _):
             (handle, true)
         case .importing(let importing): (importing.handle, true)
-        case .taking(let taking): taking.client.map { ($0.handle, true) }
+        case .removingMessages(let removingMessages): removingMessages.client.map { ($0.handle, true) }
         case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
             .messages(let handle, _, _), .log(let handle, _):
             (handle, false)
-        case .renewal, .arriving, .unattended: nil
+        case .renewal, .largeBody, .background: nil
         }
     }
 }
@@ -89,12 +89,12 @@ struct RequestTable {
     var hasPausedImports: Bool { !pausedImports.isEmpty }
 
     /// Keeps an import until the next turn.
-    mutating func pause(_ importing: PendingRequest.Importing) {
+    mutating func pause(_ importing: PendingRequest.ImportState) {
         let token = insert(.importing(importing))
         pausedImports.append(token)
     }
 
-    mutating func takePausedImports() -> [PendingRequest.Importing] {
+    mutating func takePausedImports() -> [PendingRequest.ImportState] {
         let tokens = pausedImports
         pausedImports = []
         return tokens.compactMap { if case .importing(let importing) = remove($0) { importing } else { nil } }
@@ -120,7 +120,7 @@ struct RequestTable {
 }
 
 /// Generates request IDs from the time, a per-process value and a counter.
-struct RequestIDs {
+struct RequestIDGenerator {
     private let process: UInt64
     private var counter: UInt64
 

@@ -12,7 +12,7 @@ final class WriteHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
     private let transport: any ClientTransport
-    private let inFlight: RequestsUnderWay
+    private let inFlight: InFlightRequests
     private let callers: Callers
     private let outbox: Outbox
     private let quorum: QuorumMonitor
@@ -25,11 +25,11 @@ final class WriteHandler: LoopComponent {
     private let coordination: CoordinationHandler
     /// Large responses to committed writes that wait for memory, one per connection at most.
     private var deferredResponses:
-        [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: AnswerContext)] = []
+        [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
-        inFlight: RequestsUnderWay, callers: Callers, outbox: Outbox, quorum: QuorumMonitor,
+        inFlight: InFlightRequests, callers: Callers, outbox: Outbox, quorum: QuorumMonitor,
         buffers: ResponseBuffers, responder: Responder, submitter: CommandSubmitter,
         explainer: WriteExplainer, longPolls: LongPollManager, membershipWaits: MembershipChangeWaits,
         coordination: CoordinationHandler
@@ -56,8 +56,7 @@ final class WriteHandler: LoopComponent {
     }
 
     func finish(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle) {
-        if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.repeats != nil
-        {
+        if outcome.isCoordination || (outcome.isMissingQueue || outcome.isFinishedJob) && plan.retry != nil {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             return coordination.finish(plan, id, outcome, on: handle)
         }
@@ -65,7 +64,7 @@ final class WriteHandler: LoopComponent {
             if membershipWaits.deferResponse(plan, id, outcome, on: handle) { return }
             if first.isWaiting { return coordination.wait(for: original, plan, on: handle, isRepeat: true) }
             if var message = plan.message, message.wait != nil, outbox.record(original) != nil {
-                message.isRepeat = true
+                message.isReplay = true
                 return longPolls.awaitDelivery(of: original, message, on: handle)
             }
         }
@@ -87,21 +86,22 @@ final class WriteHandler: LoopComponent {
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
         }
-        if operation.leastLevel > core.node.replica.keyspace.agreedLevel {
+        if operation.minLevel > core.node.replica.keyspace.agreedLevel {
             if let older = plan.withoutFencing { return write(older, on: handle) }
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
         let token = core.pending.insert(.write(handle, plan))
-        let id = core.nextRequestID().sent(by: callers.known(on: handle))
-        inFlight.note(id, on: handle)
+        let id = core.nextRequestID().sent(by: callers.resolvedPrincipal(on: handle))
+        inFlight.record(id, on: handle)
         if plan.traits.flags.contains(.explain) { explainer.begin(id) }
         submitter.submit(
-            operation, token: token, id: id, deadline: now + plan.timeout, once: plan.once, on: handle)
+            operation, token: token, id: id, deadline: now + plan.timeout,
+            idempotencyKey: plan.idempotencyKey, on: handle)
     }
 
     /// Responds to a committed write. It can't be rejected, so a large response waits until there is memory.
     private func respond(
-        to plan: WritePlan, _ outcome: Outcome, _ context: AnswerContext, on handle: RequestHandle
+        to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
     ) {
         let response = responder.api.render(write: plan, outcome: outcome, context: context)
         guard response.body.count <= ResponseBuffers.smallOutput || buffers.hasSpareMemory else {

@@ -7,7 +7,7 @@ struct CacheBudgetPlanner {
     /// The header in which a node sends its memory limit to its peers, in bytes.
     static let header = "Parley-Memory-Limit"
     /// The minimum time between proposals, within which the previous one is usually applied.
-    static let interval = Instant.Span.milliseconds(200)
+    static let interval = Instant.TimeAmount.milliseconds(200)
 
     private let ownLimit: Int
     private var peerLimits: [NodeID: Int] = [:]

@@ -5,21 +5,21 @@ import WAL
 struct DiskReserve {
     static let bytes = 4 << 20
 
-    let folder: String
-    private(set) var isThere = false
+    let directory: String
+    private(set) var isAllocated = false
 
-    init(in folder: String) { self.folder = folder }
+    init(in directory: String) { self.directory = directory }
 
-    private var path: String { folder + "/reserve" }
+    private var path: String { directory + "/reserve" }
 
     /// Creates the reserve if it does not exist. Does nothing if there is not enough free space.
-    mutating func take() {
-        guard !isThere else { return }
+    mutating func allocate() {
+        guard !isAllocated else { return }
         do throws(DiskError) {
             let file = try PosixDisk().create(path)
             defer { PosixDisk().close(file) }
             try PosixDisk().allocate(file, count: Self.bytes)
-            isThere = true
+            isAllocated = true
         } catch {
             try? PosixDisk().remove(path)
         }
@@ -27,7 +27,7 @@ struct DiskReserve {
 
     /// Deletes the reserve. Returns false if there was none.
     mutating func release() -> Bool {
-        isThere = false
+        isAllocated = false
         do throws(DiskError) {
             try PosixDisk().remove(path)
             return true

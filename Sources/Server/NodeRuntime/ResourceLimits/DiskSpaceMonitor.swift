@@ -15,13 +15,13 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// Whether the log failed to allocate its next segment.
     var isLogShort = false
     /// Set while the disk has too little free space.
-    private(set) var shortage: Shortage?
+    private(set) var shortage: ResourcePressure?
     /// The free and required disk space, set while the node keeps running only on its preallocated space.
     private(set) var reserveUse: (free: Int, needed: Int)?
     /// When to request the next checkpoint to free disk space, and the backoff after that.
     private var nextReclaim = Instant.zero
     private var reclaimInterval = DiskSpaceMonitor.minReclaimInterval
-    private static let minReclaimInterval = Instant.Span.milliseconds(300)
+    private static let minReclaimInterval = Instant.TimeAmount.milliseconds(300)
     private var reserve: DiskReserve
 
     init(environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics) {
@@ -41,14 +41,14 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// could never be compacted.
     func check() {
         let segment = WAL.Limits().segmentBytes
-        guard var disk = FileSystemRoom(of: configuration.dataDirectory) else { return }
+        guard var disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
         let needed = checkpointBytes + segment
         let free = disk.free
         if disk.free < needed + segment {
             // Preallocated space counts as free. It is looked up only when it matters.
-            disk.free += (reserve.isThere ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
+            disk.free += (reserve.isAllocated ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
         } else {
-            reserve.take()
+            reserve.allocate()
         }
         // Hysteresis: once writes are rejected, extra space must be free before they resume.
         let margin = shortage == nil ? 0 : segment / 8
@@ -56,7 +56,9 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         let wasShort = shortage != nil
         reserveUse = free < needed && !isShort ? (free, needed) : nil
         shortage =
-            isShort ? Shortage(kind: .disk, node: configuration.name, present: disk.free, bound: needed) : nil
+            isShort
+            ? ResourcePressure(kind: .disk, node: configuration.name, current: disk.free, threshold: needed)
+            : nil
         if isShort != wasShort {
             core.step(.log(.storage(isShortOfSpace: isShort)))
             report(
@@ -85,7 +87,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         let next = checkpointBytes
         guard metrics.logBytes > 2 * segment || kept > 2 * next + next / 2 + 8 << 20 else { return }
         reclaimInterval = min(reclaimInterval * 2, .seconds(60))
-        core.node.wantCheckpoint(at: now, wall: wall)
+        core.node.requestCheckpoint(at: now, wall: wall)
     }
 }
 

@@ -22,7 +22,7 @@ struct MemoryBudget: Sendable, Equatable {
 
     /// Returns the bytes of writes to allow until the next check. Each write is in memory several times until
     /// it is replicated: as received, for the log, for the peers, and in the store.
-    func room(using used: Int) -> Int { max(0, full - used) / 4 }
+    func writeAllowance(using used: Int) -> Int { max(0, full - used) / 4 }
 
     /// Returns the corresponding allowance for writes that finish work.
     func reserve(using used: Int) -> Int { max(0, critical - used) / 4 }

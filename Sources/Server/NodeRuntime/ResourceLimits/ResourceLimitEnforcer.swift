@@ -21,17 +21,17 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let submitter: CommandSubmitter
     private let diskSpace: DiskSpaceMonitor
     /// Reports the cluster's shortage and this node's own to the peers.
-    private let publish: (Shortage?, Shortage?) -> Void
+    private let publish: (ResourcePressure?, ResourcePressure?) -> Void
     /// Measures the process's memory in bytes.
     private let measureMemory: () -> Int
     /// Monitors free memory and disk space.
-    private var usage: RoomWatch
+    private var usage: ResourceMonitor
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
         inboxes: Inboxes, checkpointQueue: Mailbox<CheckpointCommand>, buffers: ResponseBuffers,
         submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
-        publish: @escaping (Shortage?, Shortage?) -> Void, measureMemory: @escaping () -> Int
+        publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int
     ) {
         self.environment = environment
         self.core = core
@@ -44,20 +44,22 @@ final class ResourceLimitEnforcer: LoopComponent {
         self.diskSpace = diskSpace
         self.publish = publish
         self.measureMemory = measureMemory
-        usage = RoomWatch(budget: environment.memoryBudget)
+        usage = ResourceMonitor(budget: environment.memoryBudget)
     }
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.wake) { [self] in
-            if usage.nextLook <= now || (usage.earlyLook <= now && hasSettledWrites) { check() }
+            if usage.nextCheck <= now || (usage.earlyCheck <= now && hasSettledWrites) { check() }
         }
     }
 
     /// Why writes that consume space are rejected; nil if they are not.
-    var shortage: Shortage? { usage.obstacle }
+    var shortage: ResourcePressure? { usage.clusterPressure }
     var usedMemory: Int { usage.used }
 
-    func recordPeerStatus(_ query: [UInt8], from peer: NodeID) { usage.hear(query, from: peer, at: now) }
+    func recordPeerStatus(_ query: [UInt8], from peer: NodeID) {
+        usage.recordReport(query, from: peer, at: now)
+    }
     func recordMemoryLimit(_ header: String?, of peer: NodeID) {
         usage.planner.record(limit: header, of: peer)
     }
@@ -65,49 +67,50 @@ final class ResourceLimitEnforcer: LoopComponent {
     func recordLogSpace(isShort: Bool) {
         // The next resource check passes this on, together with the free space.
         diskSpace.isLogShort = isShort
-        usage.nextLook = .zero
+        usage.nextCheck = .zero
     }
 
     func checkpointBegan() { (usage.frozenState, usage.usedAtFreeze) = (stateBytes, usage.used) }
 
     /// The memory and disk measurements for the diagnostics.
-    func stats() -> [any Judged] {
-        var disk = DiskFigures(folder: configuration.dataDirectory)
-        disk.shortage = diskSpace.shortage.map { ($0.present, $0.bound) } ?? diskSpace.reserveUse
+    func stats() -> [any DiagnosticCheck] {
+        var disk = DiskStats(directory: configuration.dataDirectory)
+        disk.shortage = diskSpace.shortage.map { ($0.current, $0.threshold) } ?? diskSpace.reserveUse
         disk.hasReserve = diskSpace.reserveUse != nil
-        disk.refusesWrites = usage.obstacle?.kind == .disk
+        disk.rejectsWrites = usage.clusterPressure?.kind == .disk
         disk.isStalled = core.node.replica.isStalled
-        let syncs = doctor.lastSyncs(at: now)
-        (disk.syncs, disk.slowSyncs, disk.took) = (syncs.count, syncs.slow, syncs.took)
-        let memory = MemoryFigures(
+        let syncs = doctor.recentSyncs(at: now)
+        (disk.syncs, disk.slowSyncs, disk.totalSyncTime) = (syncs.count, syncs.slow, syncs.duration)
+        let memory = MemoryStats(
             used: usage.used, warning: usage.budget.warning, limit: usage.budget.limit,
-            isFull: usage.ownMemory != nil, categories: memoryBreakdown.categories)
+            isFull: usage.memoryPressure != nil, categories: memoryBreakdown.categories)
         return [memory, disk]
     }
 
     private func check() {
-        usage.nextLook = now + RoomWatch.pause
-        usage.forget(at: now)
+        usage.nextCheck = now + ResourceMonitor.checkInterval
+        usage.expireReports(at: now)
         checkMemory()
         // Otherwise stalled readers would block all large responses until the write timeout.
         if !buffers.hasSpareMemory { transport.dropReaders(stalledFor: .seconds(2)) }
         diskSpace.check()
-        usage.ownDisk = diskSpace.shortage
+        usage.diskPressure = diskSpace.shortage
         let leader = core.node.replica.raft.leader
-        let isLeader = leader == roster.own
-        let shortage = usage.findObstacle(leader: leader, own: roster.own, members: roster.members.count)
-        if (shortage?.kind == .disk) != (usage.obstacle?.kind == .disk) {
-            core.node.noteFullDisks(shortage?.kind == .disk, at: now, wall: wall)
+        let isLeader = leader == memberList.localID
+        let shortage = usage.findClusterPressure(
+            leader: leader, localID: memberList.localID, members: memberList.members.count)
+        if (shortage?.kind == .disk) != (usage.clusterPressure?.kind == .disk) {
+            core.node.setDisksFull(shortage?.kind == .disk, at: now, wall: wall)
         }
-        usage.obstacle = shortage
-        let (own, shared) = (usage.ownRoom(state: stateBytes), sharedAllowance)
+        usage.clusterPressure = shortage
+        let (own, shared) = (usage.localAllowance(state: stateBytes), sharedAllowance)
         let bytes = shortage == nil ? min(own, shared) : 0
-        usage.earlyLook = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
+        usage.earlyCheck = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
         logChanges(shortage)
         if isLeader, shortage?.kind == .memory || usage.used >= usage.budget.warning { compactHistory() }
         if isLeader { proposeCacheBudget() }
-        publish(usage.obstacle, usage.ownMemory ?? usage.ownDisk)
+        publish(usage.clusterPressure, usage.memoryPressure ?? usage.diskPressure)
     }
 
     /// Whether every write admitted since the last check has been applied, and so shows in the memory usage.
@@ -124,8 +127,9 @@ final class ResourceLimitEnforcer: LoopComponent {
     /// writes since the leader's last check exceeded its allowance. All nodes hold the same state, so the
     /// leader's memory usage is close to this node's; if that is low, the cause is the leader's disk.
     var rejectionReason: (code: ProblemCode, detail: String?) {
-        let hasMemory = usage.budget.room(using: usage.used) > 64 << 20
-        guard let shortage = usage.obstacle ?? usage.ownDisk ?? (hasMemory ? nil : memoryShortage) else {
+        let hasMemory = usage.budget.writeAllowance(using: usage.used) > 64 << 20
+        guard let shortage = usage.clusterPressure ?? usage.diskPressure ?? (hasMemory ? nil : memoryShortage)
+        else {
             if sharedAllowance <= 64 << 20 {
                 return (
                     .memoryFull,
@@ -134,14 +138,14 @@ final class ResourceLimitEnforcer: LoopComponent {
             }
             return (.storageFull, "the leader has too little free disk space")
         }
-        return (shortage.problem, shortage.words)
+        return (shortage.problem, shortage.message)
     }
 
     /// The approximate size of the store in bytes.
     private var stateBytes: Int { core.node.replica.keyspace.stateBytes }
 
     private var sharedAllowance: Int {
-        usage.sharedRoom(
+        usage.clusterAllowance(
             state: stateBytes, smallestLimit: core.node.replica.keyspace.coordination.budget.memoryLimit)
     }
 
@@ -150,14 +154,15 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.frozenState = nil
         if hasFailed, diskSpace.releaseReserve() { usage.wantsCheckpoint = true }
         // Force another trim, to release the memory that the checkpoint held.
-        usage.highState = max(usage.highState, stateBytes + 16 << 20)
+        usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, stateBytes + 16 << 20)
         guard usage.wantsCheckpoint else { return }
         usage.wantsCheckpoint = false
-        core.node.wantCheckpoint(at: now, wall: wall)
+        core.node.requestCheckpoint(at: now, wall: wall)
     }
 
-    private var memoryShortage: Shortage {
-        Shortage(kind: .memory, node: configuration.name, present: usage.used, bound: usage.budget.limit)
+    private var memoryShortage: ResourcePressure {
+        ResourcePressure(
+            kind: .memory, node: configuration.name, current: usage.used, threshold: usage.budget.limit)
     }
 
     private func checkMemory() {
@@ -165,22 +170,22 @@ final class ResourceLimitEnforcer: LoopComponent {
         let state = stateBytes
         if isCheckpointTooCostly(state: state), !usage.wantsCheckpoint {
             usage.wantsCheckpoint = true
-            checkpointQueue.deliver(.giveUp)
+            checkpointQueue.deliver(.abort)
         }
-        usage.highState = max(usage.highState, state)
+        usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, state)
         usage.peakState = max(usage.peakState, state)
-        usage.lowOverhead = min(usage.lowOverhead, usage.used - state)
+        usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, usage.used - state)
         // A state that was replaced by one of the same size shows only as increased overhead.
         let isFreed =
-            usage.highState - state > max(8 << 20, usage.highState / 8)
-            || usage.used - state - usage.lowOverhead > usage.budget.limit / 8
+            usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
+            || usage.used - state - usage.minOverheadSinceTrim > usage.budget.limit / 8
         if now >= usage.nextTrim, isFreed || usage.used >= usage.budget.full {
             Memory.trim()
             usage.used = measureMemory()
-            (usage.highState, usage.lowOverhead) = (state, usage.used - state)
+            (usage.peakStateSinceTrim, usage.minOverheadSinceTrim) = (state, usage.used - state)
             usage.nextTrim = now + .seconds(1)
         }
-        usage.ownMemory = usage.ownRoom(state: state) < 1 << 20 ? memoryShortage : nil
+        usage.memoryPressure = usage.localAllowance(state: state) < 1 << 20 ? memoryShortage : nil
         buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
     }
 
@@ -198,23 +203,24 @@ final class ResourceLimitEnforcer: LoopComponent {
     private func compactHistory() {
         let keyspace = core.node.replica.keyspace
         // The member that is low on memory may have a far smaller limit than this one.
-        let limit = usage.obstacle.flatMap { $0.kind == .memory ? $0.bound : nil } ?? usage.budget.limit
-        guard now >= usage.compactsAt, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,
+        let limit =
+            usage.clusterPressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? usage.budget.limit
+        guard now >= usage.nextCompaction, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,
             let revision = keyspace.middleOfHistory
         else { return }
-        usage.compactsAt = now + .seconds(1)
+        usage.nextCompaction = now + .seconds(1)
         submitter.submit(
-            .compact(revision), token: core.pending.insert(.unattended), id: core.nextRequestID(),
+            .compact(revision), token: core.pending.insert(.background), id: core.nextRequestID(),
             deadline: now + .seconds(1), on: nil)
     }
 
     private func proposeCacheBudget() {
         let proposal = usage.planner.proposal(
-            for: core.node.replica.keyspace, peers: roster.peers.map(\.id),
-            isMemoryFull: usage.obstacle?.kind == .memory, at: now)
+            for: core.node.replica.keyspace, peers: memberList.peers.map(\.id),
+            isMemoryFull: usage.clusterPressure?.kind == .memory, at: now)
         guard let proposal else { return }
         submitter.submit(
-            .act(SetCacheBudget { $0.budget = proposal }), token: core.pending.insert(.unattended),
+            .act(SetCacheBudget { $0.budget = proposal }), token: core.pending.insert(.background),
             id: core.nextRequestID(), deadline: now + .seconds(1), on: nil)
     }
 
@@ -228,15 +234,15 @@ final class ResourceLimitEnforcer: LoopComponent {
             responses: buffers.limit)
     }
 
-    private func logChanges(_ shortage: Shortage?) {
+    private func logChanges(_ shortage: ResourcePressure?) {
         let isFull = shortage?.kind == .memory
-        if isFull != usage.hasToldFull {
-            usage.hasToldFull = isFull
-            usage.warnsAt = now + .seconds(60)
-            let message = shortage.map { "writes that add data are rejected: \($0.words)" }
+        if isFull != usage.hasLoggedFull {
+            usage.hasLoggedFull = isFull
+            usage.nextWarning = now + .seconds(60)
+            let message = shortage.map { "writes that add data are rejected: \($0.message)" }
             report(.warning(message ?? "memory is available again: writes are accepted"))
-        } else if usage.used >= usage.budget.warning, now >= usage.warnsAt {
-            usage.warnsAt = now + .seconds(60)
+        } else if usage.used >= usage.budget.warning, now >= usage.nextWarning {
+            usage.nextWarning = now + .seconds(60)
             let used = usage.used
             report(
                 .warning(

@@ -17,40 +17,40 @@ extension HistoryOperation {
         if !keepsRevisions {
             switch action {
             case .put(let key, let value, .revision):
-                if isRefused { return nil }
+                if isRejected { return nil }
                 weaker.action = .put(key, value: value)
             case .delete(let key, .revision, let mustExist):
-                if isRefused { return nil }
+                if isRejected { return nil }
                 weaker.action = .delete(key, mustExist: mustExist)
             case .get, .list, .put, .delete, .deleteRange, .increment, .batch, .transaction: break
             }
         }
-        if case .ok(let answer, let seen) = outcome {
-            weaker.outcome = .ok(answer.weakened(keepsRevisions), at: seen)
+        if case .ok(let response, let seen) = outcome {
+            weaker.outcome = .ok(response.weakened(keepsRevisions), at: seen)
         }
         return weaker
     }
 
-    private var isRefused: Bool {
-        if case .ok(.refused, _) = outcome { true } else { false }
+    private var isRejected: Bool {
+        if case .ok(.rejected, _) = outcome { true } else { false }
     }
 }
 
-extension HistoryOperation.Answer {
-    fileprivate func weakened(_ keepsRevisions: Bool) -> HistoryOperation.Answer {
-        func weaker(_ sighting: HistoryOperation.Sighting) -> HistoryOperation.Sighting {
-            HistoryOperation.Sighting(
-                value: sighting.value, revision: keepsRevisions ? sighting.revision : nil)
+extension HistoryOperation.Response {
+    fileprivate func weakened(_ keepsRevisions: Bool) -> HistoryOperation.Response {
+        func weaker(_ observed: HistoryOperation.ObservedValue) -> HistoryOperation.ObservedValue {
+            HistoryOperation.ObservedValue(
+                value: observed.value, revision: keepsRevisions ? observed.revision : nil)
         }
         switch self {
-        case .found(let sighting): return .found(weaker(sighting))
+        case .found(let observed): return .found(weaker(observed))
         case .items(let items):
-            return .items(items.map { HistoryOperation.Item(key: $0.key, weaker($0.sighting)) })
+            return .items(items.map { HistoryOperation.Item(key: $0.key, weaker($0.observed)) })
         case .written(let revision, _, _): return .written(revision: keepsRevisions ? revision : nil)
         case .incremented(let sum, let revision, _):
             return .incremented(sum, revision: keepsRevisions ? revision : nil)
-        case .refused(.condition(.revision)) where !keepsRevisions: return .refused(.condition(.untold))
-        case .absent, .deleted, .batch, .transaction, .refused: return self
+        case .rejected(.condition(.revision)) where !keepsRevisions: return .rejected(.condition(.unreported))
+        case .absent, .deleted, .batch, .transaction, .rejected: return self
         }
     }
 }

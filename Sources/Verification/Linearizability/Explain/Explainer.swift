@@ -18,7 +18,7 @@ struct Explainer {
     private let finding: Finding
     private let check: Check
     private let keys: Set<[UInt8]>
-    private let allowance: Allowance
+    private let budget: ShrinkBudget
     /// The levels of detail to try, in order.
     private let details: [Detail]
 
@@ -31,7 +31,7 @@ struct Explainer {
         self.finding = finding
         self.check = check
         keys = Set(finding.keys ?? [])
-        allowance = Allowance(operations: limit)
+        budget = ShrinkBudget(operations: limit)
     }
 
     func counterexample() -> Counterexample {
@@ -40,48 +40,48 @@ struct Explainer {
             alternatives: [], considered: history.operations.count)
         guard finding.keys != nil else {
             example.operations = history.operations.filter { finding.proof.contains($0.id) }
-            blameLabel(&example, reduced: nil)
+            blameMislabeledWrite(&example, reduced: nil)
             return example
         }
         let concerned = history.operations.filter {
-            (finding.isAboutAll || $0.concerns(keys)) && !$0.isFailedWrite
+            (finding.needsAllOperations || $0.concerns(keys)) && !$0.isFailedWrite
         }
-        var reduction = Reduction(concerned, allowance)
-        let first = reduction.locate(finding.culprit) { isWrong($0) }
+        var reduction = HistoryShrinker(concerned, budget)
+        let first = reduction.locate(finding.culprit) { isFailing($0) }
         for detail in details where first != nil && !reduction.isReduced {
-            allowance.renew(1)
+            budget.reset(1)
             guard let first else { break }
-            reduction.run(from: first, isLast: detail == .all) { isWrong($0, detail) }
-            if reduction.isReduced, detail != .all { reduction.finish { isWrong($0) } }
+            reduction.run(from: first, isLast: detail == .all) { isFailing($0, detail) }
+            if reduction.isReduced, detail != .all { reduction.finish { isFailing($0) } }
         }
         example.operations = reduction.kept
         example.isMinimal = reduction.isMinimal
         // Explaining the counterexample gets a separate, smaller budget.
-        allowance.renew(5)
+        budget.reset(5)
         example.culprit = culprit(reduction.candidate) ?? finding.culprit
         if let culprit = example.operations.first(where: { $0.id == example.culprit }) {
             example.alternatives = alternatives(for: culprit, in: reduction.candidate)
             example.reason = reason(culprit, example.operations.count)
         }
-        blameLabel(&example, reduced: reduction.candidate)
+        blameMislabeledWrite(&example, reduced: reduction.candidate)
         return example
     }
 
     /// Returns whether a candidate history has the same kind of violation, or nil if that is undecided.
-    private func isWrong(_ operations: [HistoryOperation], _ detail: Detail = .all) -> Bool? {
+    private func isFailing(_ operations: [HistoryOperation], _ detail: Detail = .all) -> Bool? {
         let operations = detail == .all ? operations : operations.compactMap { $0.weakened(to: detail) }
-        guard allowance.allows(operations.count) else { return nil }
+        guard budget.allows(operations.count) else { return nil }
         switch check(history.with(operations), keys) {
-        case .fine: return false
+        case .valid: return false
         case .undecided:
-            allowance.noteFailure()
+            budget.recordUndecided()
             return nil
         case .violation(let found): return found.kind == finding.kind
         }
     }
 
     private func culprit(_ operations: [HistoryOperation]) -> Int? {
-        guard allowance.allows(operations.count),
+        guard budget.allows(operations.count),
             case .violation(let found) = check(history.with(operations), keys)
         else { return nil }
         return found.culprit
@@ -89,30 +89,31 @@ struct Explainer {
 
     private func reason(_ culprit: HistoryOperation, _ count: Int) -> String {
         let rest = count == 1 ? "this operation" : "it and the other operation\(count > 2 ? "s" : "")"
-        return "operation \(culprit.id) (\(culprit.question)) returned \(culprit.told), which no ordering "
-            + "of \(rest) explains"
+        return
+            "operation \(culprit.id) (\(culprit.requestDescription)) returned "
+            + "\(culprit.outcomeDescription), which no ordering of \(rest) explains"
     }
 
     // MARK: Mislabeled writes
 
     /// Blames a write that was reported as not applied, if applying it would explain the history.
-    private func blameLabel(_ example: inout Counterexample, reduced: [HistoryOperation]?) {
-        var liars: [HistoryOperation] = []
-        for failed in history.operations where failed.isFailedWrite && liars.count < 5 {
+    private func blameMislabeledWrite(_ example: inout Counterexample, reduced: [HistoryOperation]?) {
+        var mislabeled: [HistoryOperation] = []
+        for failed in history.operations where failed.isFailedWrite && mislabeled.count < 5 {
             guard let reduced else { continue }
-            guard finding.isAboutAll || failed.concerns(keys) else { continue }
+            guard finding.needsAllOperations || failed.concerns(keys) else { continue }
             var suspect = failed
             suspect.outcome = .unknown("")
-            if isWrong(reduced + [suspect]) == false { liars.append(failed) }
+            if isFailing(reduced + [suspect]) == false { mislabeled.append(failed) }
         }
-        guard let first = liars.first else { return }
+        guard let first = mislabeled.first else { return }
         example.kind = .label
         example.reason =
-            "operation \(first.id) (\(first.question)) was reported as not applied, but without it "
+            "operation \(first.id) (\(first.requestDescription)) was reported as not applied, but without it "
             + (example.culprit.map { "the response to operation \($0)" } ?? "the observed state")
             + " has no explanation"
-        if liars.count > 1 {
-            let others = liars.dropFirst().map { "\($0.id)" }.joined(separator: ", ")
+        if mislabeled.count > 1 {
+            let others = mislabeled.dropFirst().map { "\($0.id)" }.joined(separator: ", ")
             example.reason += "; operation \(others) could also be the cause"
         }
         example.culprit = first.id
@@ -127,18 +128,18 @@ struct Explainer {
         for culprit: HistoryOperation, in operations: [HistoryOperation]
     ) -> [String] {
         var found: [String] = []
-        for (text, answer) in candidates(for: culprit, in: operations)
+        for (text, response) in candidates(for: culprit, in: operations)
         where found.count < 6 && !found.contains(text) {
             let changed = operations.map { operation in
                 guard operation.id == culprit.id, case .ok(_, let revision) = operation.outcome else {
                     return operation
                 }
                 var other = operation
-                other.outcome = .ok(answer, at: revision)
+                other.outcome = .ok(response, at: revision)
                 return other
             }
-            guard allowance.allows(changed.count) else { break }
-            if case .fine = check(history.with(changed), keys) { found.append(text) }
+            guard budget.allows(changed.count) else { break }
+            if case .valid = check(history.with(changed), keys) { found.append(text) }
         }
         return found
     }
@@ -146,28 +147,28 @@ struct Explainer {
     /// Returns alternative responses to try, with their descriptions.
     private func candidates(
         for culprit: HistoryOperation, in operations: [HistoryOperation]
-    ) -> [(String, HistoryOperation.Answer)] {
+    ) -> [(String, HistoryOperation.Response)] {
         switch culprit.action {
         case .get(let key, _):
-            var result: [(String, HistoryOperation.Answer)] = []
+            var result: [(String, HistoryOperation.Response)] = []
             for operation in operations.reversed() {
                 for value in operation.values(of: key) {
                     result.append(
-                        (quoted(value), .found(HistoryOperation.Sighting(value: value))))
+                        (quoted(value), .found(HistoryOperation.ObservedValue(value: value))))
                 }
             }
             return Array(result.prefix(40)) + [("no such key", .absent)]
         case .put, .delete:
-            guard case .ok(let answer, _) = culprit.outcome else { return [] }
-            if case .refused = answer { return [("done", culprit.action.plainSuccess)] }
-            return [("a rejection", .refused(.condition(.untold)))]
+            guard case .ok(let response, _) = culprit.outcome else { return [] }
+            if case .rejected = response { return [("done", culprit.action.plainSuccess)] }
+            return [("a rejection", .rejected(.condition(.unreported)))]
         case .list, .deleteRange, .increment, .batch, .transaction: return []
         }
     }
 }
 
 extension HistoryOperation.Action {
-    fileprivate var plainSuccess: HistoryOperation.Answer {
+    fileprivate var plainSuccess: HistoryOperation.Response {
         if case .delete = self { .deleted(1) } else { .written() }
     }
 }

@@ -46,12 +46,14 @@ private struct Timeline {
             let node = operation.node.map { " @\($0)" } ?? ""
             events.append(
                 Event(
-                    time: operation.invoked, lane: lane, text: "\(operation.id) \(operation.question)\(node)",
+                    time: operation.invoked, lane: lane,
+                    text: "\(operation.id) \(operation.requestDescription)\(node)",
                     isReturn: false))
             let mark = operation.id == culprit ? "  <== violation" : ""
             events.append(
                 Event(
-                    time: operation.returned ?? .max, lane: lane, text: "└ \(operation.told)\(mark)",
+                    time: operation.returned ?? .max, lane: lane,
+                    text: "└ \(operation.outcomeDescription)\(mark)",
                     isReturn: true))
         }
         events.sort { a, b in
@@ -73,10 +75,10 @@ private struct Timeline {
         var isOpen = [Bool](repeating: false, count: clients.count)
         for event in events {
             let time = event.time == .max ? "later" : stamp(event.time - origin, isFine)
-            for (place, piece) in pieces(event.text, limit: limit).enumerated() {
+            for (index, piece) in pieces(event.text, limit: limit).enumerated() {
                 var cells = isOpen.map { $0 ? "│" : "" }
-                cells[event.lane] = place == 0 ? piece : "  " + piece
-                lines.append(line(place == 0 ? time : "", cells, widths))
+                cells[event.lane] = index == 0 ? piece : "  " + piece
+                lines.append(line(index == 0 ? time : "", cells, widths))
             }
             isOpen[event.lane] = !event.isReturn
         }

@@ -6,29 +6,29 @@ extension Compiler {
     /// Compiles a whole transaction with its reported results.
     mutating func exact(_ operation: HistoryOperation) -> ExactTransaction? {
         guard case .transaction(let transaction, let isDry) = operation.action else { return nil }
-        guard case .ok(let answer, _) = operation.outcome else {
+        guard case .ok(let response, _) = operation.outcome else {
             return ExactTransaction(root: branching(transaction, nil), expected: .unknown, isDry: isDry)
         }
         let expected: ExactTransaction.Expected
-        switch answer {
-        case .transaction(let told, _):
-            return ExactTransaction(root: branching(transaction, told), expected: .done, isDry: isDry)
-        case .refused(.conditions(let failed)): expected = .conditions(failed)
-        case .refused(.step(let place, let reason)): expected = .step(at: place, reason)
+        switch response {
+        case .transaction(let reported, _):
+            return ExactTransaction(root: branching(transaction, reported), expected: .done, isDry: isDry)
+        case .rejected(.conditions(let failed)): expected = .conditions(failed)
+        case .rejected(.step(let keyIndex, let reason)): expected = .step(at: keyIndex, reason)
         default: expected = .conditions([])
         }
         return ExactTransaction(root: branching(transaction, nil), expected: expected, isDry: isDry)
     }
 
     private mutating func branching(
-        _ transaction: HistoryOperation.Transaction, _ told: HistoryOperation.TransactionAnswer?
+        _ transaction: HistoryOperation.Transaction, _ reported: HistoryOperation.TransactionResponse?
     ) -> ExactTransaction.Branching {
-        let results = told?.results
-        let then = steps(transaction.then, told?.succeeded == true ? results : nil)
-        let otherwise = transaction.otherwise.map { steps($0, told?.succeeded == false ? results : nil) }
+        let results = reported?.results
+        let then = steps(transaction.then, reported?.succeeded == true ? results : nil)
+        let otherwise = transaction.otherwise.map { steps($0, reported?.succeeded == false ? results : nil) }
         return ExactTransaction.Branching(
             conditions: transaction.conditions.map { condition($0) }, then: then, otherwise: otherwise,
-            told: told.map { ($0.succeeded, $0.failed) })
+            reported: reported.map { ($0.succeeded, $0.failed) })
     }
 
     private mutating func condition(
@@ -36,69 +36,73 @@ extension Compiler {
     ) -> ExactTransaction.Condition {
         switch condition {
         case .value(let key, let relation, let value):
-            .value(place(of: key), relation, values.value(value))
+            .value(keyIndex(of: key), relation, values.value(value))
         case .number(let key, let property, let relation, let number):
-            .number(place(of: key), property, relation, number)
+            .number(keyIndex(of: key), property, relation, number)
         case .count(let selection, let relation, let number): .count(select(selection), relation, number)
         }
     }
 
     private mutating func steps(
-        _ steps: [HistoryOperation.Transaction.Step], _ told: [HistoryOperation.Answer]?
+        _ steps: [HistoryOperation.Transaction.Step], _ reported: [HistoryOperation.Response]?
     ) -> [ExactTransaction.Step] {
         steps.enumerated().map { index, step in
-            self.step(step, told.flatMap { $0.indices.contains(index) ? $0[index] : nil })
+            self.step(step, reported.flatMap { $0.indices.contains(index) ? $0[index] : nil })
         }
     }
 
     private mutating func step(
-        _ step: HistoryOperation.Transaction.Step, _ told: HistoryOperation.Answer?
+        _ step: HistoryOperation.Transaction.Step, _ reported: HistoryOperation.Response?
     ) -> ExactTransaction.Step {
         switch step {
         case .deleteRange(let selection):
-            if case .deleted(let count, _)? = told { return .clear(select(selection), told: count) }
-            return .clear(select(selection), told: nil)
+            if case .deleted(let count, _)? = reported { return .clear(select(selection), reported: count) }
+            return .clear(select(selection), reported: nil)
         case .list(let selection, let limit):
-            guard case .items(let items)? = told else {
-                return .list(select(selection), limit: limit, told: nil)
+            guard case .items(let items)? = reported else {
+                return .list(select(selection), limit: limit, reported: nil)
             }
-            let seen = items.map { (key: place(of: $0.key), seen: self.seen($0.sighting)) }
-            return .list(select(selection), limit: limit, told: seen)
+            let seen = items.map { (key: keyIndex(of: $0.key), seen: self.seen($0.observed)) }
+            return .list(select(selection), limit: limit, reported: seen)
         case .transaction(let nested):
-            if case .transaction(let answer, _)? = told { return .branching(branching(nested, answer)) }
+            if case .transaction(let response, _)? = reported {
+                return .branching(branching(nested, response))
+            }
             return .branching(branching(nested, nil))
         case .put(let key, let value):
-            let place = place(of: key)
-            let action = KeyPart.Action.put(written(value, at: place), nil)
-            return .part(KeyPart(key: place, action: action, result: result(told)))
+            let keyIndex = keyIndex(of: key)
+            let action = KeyPart.Action.put(written(value, at: keyIndex), nil)
+            return .part(KeyPart(key: keyIndex, action: action, result: result(reported)))
         case .delete(let key):
             let action = KeyPart.Action.delete(nil, mustExist: false)
-            return .part(KeyPart(key: place(of: key), action: action, result: result(told)))
+            return .part(KeyPart(key: keyIndex(of: key), action: action, result: result(reported)))
         case .increment(let key, let by):
-            return .part(KeyPart(key: place(of: key), action: .increment(by), result: result(told)))
+            return .part(KeyPart(key: keyIndex(of: key), action: .increment(by), result: result(reported)))
         case .get(let key):
-            return .part(KeyPart(key: place(of: key), action: .observe, result: result(told)))
+            return .part(KeyPart(key: keyIndex(of: key), action: .observe, result: result(reported)))
         }
     }
 
-    private mutating func result(_ told: HistoryOperation.Answer?) -> KeyPart.Result {
-        switch told {
+    private mutating func result(_ reported: HistoryOperation.Response?) -> KeyPart.Result {
+        switch reported {
         case nil: .unknown
-        case .found(let sighting)?: .present(seen(sighting))
+        case .found(let observed)?: .present(seen(observed))
         case .absent?: .absent
-        case .some(let answer): result(answer)
+        case .some(let response): result(response)
         }
     }
 
-    private func place(of key: [UInt8]) -> Int {
-        guard let place = places[key] else { preconditionFailure("the key is not named by any operation") }
-        return place
+    private func keyIndex(of key: [UInt8]) -> Int {
+        guard let keyIndex = keyIndices[key] else {
+            preconditionFailure("the key is not named by any operation")
+        }
+        return keyIndex
     }
 
     // MARK: Per key
 
     /// Returns each write that a transaction with an unknown outcome might perform.
-    mutating func openParts(of transaction: HistoryOperation.Transaction) -> [KeyPart] {
+    mutating func indeterminateParts(of transaction: HistoryOperation.Transaction) -> [KeyPart] {
         var parts: [KeyPart] = []
         for step in transaction.allSteps {
             switch step {
@@ -118,23 +122,23 @@ extension Compiler {
 
     /// Returns what a completed transaction implies about each key.
     mutating func parts(
-        of transaction: HistoryOperation.Transaction, isDry: Bool, _ answer: HistoryOperation.Answer
+        of transaction: HistoryOperation.Transaction, isDry: Bool, _ response: HistoryOperation.Response
     ) -> [KeyPart] {
-        var telling = Telling()
-        switch answer {
-        case .transaction(let answer, _): collect(transaction, answer, &telling)
-        case .refused(.conditions(let failed)): collect(transaction.conditions, failed, &telling)
+        var effects = KeyEffects()
+        switch response {
+        case .transaction(let response, _): collect(transaction, response, &effects)
+        case .rejected(.conditions(let failed)): collect(transaction.conditions, failed, &effects)
         default: break
         }
-        if isDry { telling.writes = [:] }
+        if isDry { effects.writes = [:] }
         var parts: [KeyPart] = []
-        for key in Set(telling.facts.keys).union(telling.writes.keys).sorted() {
-            let fact = telling.facts[key] ?? Fact()
-            if var write = telling.writes[key] {
-                write.action = write.action.under(fact)
+        for key in Set(effects.priorStates.keys).union(effects.writes.keys).sorted() {
+            let prior = effects.priorStates[key] ?? PriorState()
+            if var write = effects.writes[key] {
+                write.action = write.action.conditioned(prior)
                 parts.append(write)
-            } else if fact.isAbsent != fact.exists {
-                let result: KeyPart.Result = fact.isAbsent ? .absent : .present(fact.seen)
+            } else if prior.isAbsent != prior.exists {
+                let result: KeyPart.Result = prior.isAbsent ? .absent : .present(prior.seen)
                 parts.append(KeyPart(key: key, action: .observe, result: result))
             }
         }
@@ -142,36 +146,36 @@ extension Compiler {
     }
 
     private mutating func collect(
-        _ transaction: HistoryOperation.Transaction, _ answer: HistoryOperation.TransactionAnswer,
-        _ telling: inout Telling
+        _ transaction: HistoryOperation.Transaction, _ response: HistoryOperation.TransactionResponse,
+        _ effects: inout KeyEffects
     ) {
-        if answer.succeeded {
-            for condition in transaction.conditions { collect(condition, &telling) }
+        if response.succeeded {
+            for condition in transaction.conditions { collect(condition, &effects) }
         } else {
-            collect(transaction.conditions, answer.failed, &telling)
+            collect(transaction.conditions, response.failed, &effects)
         }
-        for (step, result) in zip(transaction.branch(answer.succeeded), answer.results) {
-            if case .transaction(let nested) = step, case .transaction(let answer, _) = result {
-                collect(nested, answer, &telling)
+        for (step, result) in zip(transaction.branch(response.succeeded), response.results) {
+            if case .transaction(let nested) = step, case .transaction(let response, _) = result {
+                collect(nested, response, &effects)
             } else {
-                collect(step, result, &telling)
+                collect(step, result, &effects)
             }
         }
     }
 
     /// Records what a satisfied condition implies about its key.
     private mutating func collect(
-        _ condition: HistoryOperation.Transaction.Condition, _ telling: inout Telling
+        _ condition: HistoryOperation.Transaction.Condition, _ effects: inout KeyEffects
     ) {
         switch condition {
         case .value(let key, let relation, let value):
-            guard let place = places[key] else { return }
-            telling.note(place, Seen(value: relation == .equal ? values.value(value) : nil))
+            guard let keyIndex = keyIndices[key] else { return }
+            effects.record(keyIndex, KeyObservation(value: relation == .equal ? values.value(value) : nil))
         case .number(let key, let property, let relation, let number):
-            guard let place = places[key] else { return }
-            if relation == .equal, number == 0 { return telling.noteAbsent(place) }
+            guard let keyIndex = keyIndices[key] else { return }
+            if relation == .equal, number == 0 { return effects.recordAbsent(keyIndex) }
             if relation.holds(0, number) { return }
-            telling.note(place, relation == .equal ? Seen(property, number) : Seen())
+            effects.record(keyIndex, relation == .equal ? KeyObservation(property, number) : KeyObservation())
         case .count: break
         }
     }
@@ -179,83 +183,85 @@ extension Compiler {
     /// Records what failed conditions imply about their keys.
     private func collect(
         _ conditions: [HistoryOperation.Transaction.Condition],
-        _ failed: [HistoryOperation.FailedCondition], _ telling: inout Telling
+        _ failed: [HistoryOperation.FailedCondition], _ effects: inout KeyEffects
     ) {
         for failure in failed where conditions.indices.contains(failure.index) {
             guard let revision = failure.revision else { continue }
             switch conditions[failure.index] {
             case .value(let key, _, _):
-                if let place = places[key] { telling.note(place, revision: revision) }
+                if let keyIndex = keyIndices[key] { effects.record(keyIndex, revision: revision) }
             case .number(let key, let property, _, _):
-                guard let place = places[key] else { continue }
-                telling.note(place, revision: revision)
-                if revision > 0, let found = failure.found { telling.note(place, Seen(property, found)) }
+                guard let keyIndex = keyIndices[key] else { continue }
+                effects.record(keyIndex, revision: revision)
+                if revision > 0, let found = failure.found {
+                    effects.record(keyIndex, KeyObservation(property, found))
+                }
             case .count: break
             }
         }
     }
 
     private mutating func collect(
-        _ step: HistoryOperation.Transaction.Step, _ result: HistoryOperation.Answer,
-        _ telling: inout Telling
+        _ step: HistoryOperation.Transaction.Step, _ result: HistoryOperation.Response,
+        _ effects: inout KeyEffects
     ) {
         switch (step, result) {
-        case (.get(let key), .found(let sighting)):
-            if let place = places[key] { telling.note(place, seen(sighting)) }
-        case (.get(let key), .absent): if let place = places[key] { telling.noteAbsent(place) }
+        case (.get(let key), .found(let observed)):
+            if let keyIndex = keyIndices[key] { effects.record(keyIndex, seen(observed)) }
+        case (.get(let key), .absent): if let keyIndex = keyIndices[key] { effects.recordAbsent(keyIndex) }
         case (.list(let selection, let limit), .items(let items)):
             let last = items.count < limit ? nil : items.last?.key
-            for place in select(selection) {
-                if let item = items.first(where: { $0.key == keys[place] }) {
-                    telling.note(place, seen(item.sighting))
-                } else if last.map({ keys[place].lexicographicallyPrecedes($0) }) ?? true {
-                    telling.noteAbsent(place)
+            for keyIndex in select(selection) {
+                if let item = items.first(where: { $0.key == keys[keyIndex] }) {
+                    effects.record(keyIndex, seen(item.observed))
+                } else if last.map({ keys[keyIndex].lexicographicallyPrecedes($0) }) ?? true {
+                    effects.recordAbsent(keyIndex)
                 }
             }
         case (.deleteRange(let selection), .deleted(let count, _)):
-            for part in deleteRange(selection, count) { telling.writes[part.key] = part }
+            for part in deleteRange(selection, count) { effects.writes[part.key] = part }
         case (.put(let key, _), _), (.delete(let key), _), (.increment(let key, _), _):
-            guard places[key] != nil, case .part(let part) = self.step(step, result) else { return }
-            telling.writes[part.key] = part
+            guard keyIndices[key] != nil, case .part(let part) = self.step(step, result) else { return }
+            effects.writes[part.key] = part
         default: break
         }
     }
 }
 
 /// The known state of a key before a transaction.
-private struct Fact {
+private struct PriorState {
     var isAbsent = false
     var exists = false
-    var seen = Seen()
+    var seen = KeyObservation()
 }
 
 /// The prior states and writes that a transaction's response implies, by key.
-private struct Telling {
-    var facts: [Int: Fact] = [:]
+private struct KeyEffects {
+    var priorStates: [Int: PriorState] = [:]
     var writes: [Int: KeyPart] = [:]
 
     /// A key that the transaction has already written reveals nothing about its prior state.
-    mutating func noteAbsent(_ key: Int) {
-        if writes[key] == nil { facts[key, default: Fact()].isAbsent = true }
+    mutating func recordAbsent(_ key: Int) {
+        if writes[key] == nil { priorStates[key, default: PriorState()].isAbsent = true }
     }
 
-    mutating func note(_ key: Int, revision: UInt64) {
-        if revision == 0 { noteAbsent(key) } else { note(key, Seen(revision: revision)) }
+    mutating func record(_ key: Int, revision: UInt64) {
+        if revision == 0 { recordAbsent(key) } else { record(key, KeyObservation(revision: revision)) }
     }
 
-    mutating func note(_ key: Int, _ seen: Seen) {
+    mutating func record(_ key: Int, _ seen: KeyObservation) {
         guard writes[key] == nil else { return }
-        var fact = facts[key] ?? Fact()
-        fact.exists = true
-        fact.seen.value = fact.seen.value ?? seen.value
-        fact.seen.revision = fact.seen.revision ?? seen.revision
-        fact.seen.created = fact.seen.created ?? seen.created
-        fact.seen.version = fact.seen.version ?? seen.version
-        facts[key] = fact
+        var prior = priorStates[key] ?? PriorState()
+        prior.exists = true
+        prior.seen.value = prior.seen.value ?? seen.value
+        prior.seen.revision = prior.seen.revision ?? seen.revision
+        prior.seen.created = prior.seen.created ?? seen.created
+        prior.seen.version = prior.seen.version ?? seen.version
+        priorStates[key] = prior
     }
 }
 
-extension Seen {
+extension KeyObservation {
     fileprivate init(_ property: HistoryOperation.Transaction.Property, _ number: UInt64) {
         switch property {
         case .revision: self.init(revision: number)
@@ -267,15 +273,15 @@ extension Seen {
 
 extension KeyPart.Action {
     /// Returns this write with the key's known prior state as its condition.
-    fileprivate func under(_ fact: Fact) -> KeyPart.Action {
+    fileprivate func conditioned(_ prior: PriorState) -> KeyPart.Action {
         var condition: KeyCondition?
-        if fact.isAbsent != fact.exists {
-            if fact.isAbsent {
+        if prior.isAbsent != prior.exists {
+            if prior.isAbsent {
                 condition = .absent
-            } else if let revision = fact.seen.revision {
+            } else if let revision = prior.seen.revision {
                 condition = .revision(revision)
             } else {
-                condition = fact.seen.value.map { .value($0) } ?? .exists
+                condition = prior.seen.value.map { .value($0) } ?? .exists
             }
         }
         return switch self {

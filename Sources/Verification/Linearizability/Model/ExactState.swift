@@ -8,10 +8,10 @@ struct ExactKey: Hashable {
     var version: UInt64 = 0
 
     /// The revision of a write that no operation reports or refers to.
-    static let nameless = UInt64.max
+    static let unnamed = UInt64.max
 
     /// Returns whether this state is consistent with an observation.
-    func matches(_ seen: Seen) -> Bool {
+    func matches(_ seen: KeyObservation) -> Bool {
         (seen.value == nil || seen.value == value) && (seen.revision == nil || seen.revision == revision)
             && (seen.created == nil || seen.created == created)
             && (seen.version == nil || seen.version == version)
@@ -26,13 +26,13 @@ struct ExactStep {
     let revision: UInt64
 
     /// Applies the step and returns whether it wrote the key, or nil if the reported result is impossible.
-    func take(_ part: KeyPart, _ state: inout ExactKey?) -> Bool? {
+    func apply(_ part: KeyPart, _ state: inout ExactKey?) -> Bool? {
         switch (part.action, part.result) {
         case (.delete(let condition, let mustExist), .absent):
             return state == nil && !mustExist && holds(condition, state) ? false : nil
         case (_, .absent): return state == nil ? false : nil
         case (_, .present(let seen)): return state?.matches(seen) == true ? false : nil
-        case (_, .refused(let refusal)): return isRefused(part.action, refusal, state) ? false : nil
+        case (_, .rejected(let rejection)): return isRejected(part.action, rejection, state) ? false : nil
         case (.put(let value, let condition), .done(let seen, let existed)):
             guard agree(existed, state), holds(condition, state) else { return nil }
             return write(value, seen, &state)
@@ -51,11 +51,11 @@ struct ExactStep {
     private func attempt(_ action: KeyPart.Action, _ state: inout ExactKey?) -> Bool {
         switch action {
         case .put(let value, let condition):
-            return holds(condition, state) && write(value, Seen(), &state) != nil
+            return holds(condition, state) && write(value, KeyObservation(), &state) != nil
         case .delete(let condition, _): return holds(condition, state) && delete(&state)
         case .increment(let by):
             guard let sum = sum(state, by) else { return false }
-            return write(.number(sum), Seen(), &state) != nil
+            return write(.number(sum), KeyObservation(), &state) != nil
         case .observe: return false
         }
     }
@@ -65,7 +65,7 @@ struct ExactStep {
         return state != nil
     }
 
-    private func write(_ value: Value, _ seen: Seen, _ state: inout ExactKey?) -> Bool? {
+    private func write(_ value: Value, _ seen: KeyObservation, _ state: inout ExactKey?) -> Bool? {
         let next = ExactKey(
             value: value, revision: traits.tracksRevisions ? revision : 0,
             created: traits.tracksCreation ? state?.created ?? revision : 0,
@@ -95,15 +95,15 @@ struct ExactStep {
         case .absent: state == nil
         case .exists: state != nil
         case .value(let value): state?.value == value
-        case .revision(let revision): revision != ExactKey.nameless && state?.revision == revision
+        case .revision(let revision): revision != ExactKey.unnamed && state?.revision == revision
         }
     }
 
-    private func isRefused(_ action: KeyPart.Action, _ refusal: KeyRefusal, _ state: ExactKey?) -> Bool {
-        switch (action, refusal) {
-        case (.put(_, let condition?), .condition(let current, let isTold)),
-            (.delete(let condition?, _), .condition(let current, let isTold)):
-            if isTold, current != state?.revision { return false }
+    private func isRejected(_ action: KeyPart.Action, _ rejection: KeyRejection, _ state: ExactKey?) -> Bool {
+        switch (action, rejection) {
+        case (.put(_, let condition?), .condition(let current, let isReported)),
+            (.delete(let condition?, _), .condition(let current, let isReported)):
+            if isReported, current != state?.revision { return false }
             return !holds(condition, state)
         case (.delete(let condition, mustExist: true), .notFound):
             return state == nil && holds(condition, state)

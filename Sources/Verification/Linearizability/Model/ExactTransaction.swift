@@ -11,7 +11,7 @@ struct ExactTransaction {
         /// The conditions failed.
         case conditions([HistoryOperation.FailedCondition])
         /// A step failed.
-        case step(at: [Int], HistoryOperation.StepRefusal)
+        case step(at: [Int], HistoryOperation.StepRejection)
     }
 
     enum Condition: Equatable {
@@ -25,9 +25,9 @@ struct ExactTransaction {
         /// An operation on one key.
         case part(KeyPart)
         /// Deletes keys. Includes the number deleted, if reported.
-        case clear([Int], told: Int?)
+        case clear([Int], reported: Int?)
         /// Reads up to `limit` keys. Includes the items, if reported.
-        case list([Int], limit: Int, told: [(key: Int, seen: Seen)]?)
+        case list([Int], limit: Int, reported: [(key: Int, seen: KeyObservation)]?)
         case branching(Branching)
     }
 
@@ -37,7 +37,7 @@ struct ExactTransaction {
         var then: [Step]
         var otherwise: [Step]?
         /// Whether the conditions held and which ones failed, if reported.
-        var told: (succeeded: Bool, failed: [HistoryOperation.FailedCondition])?
+        var reported: (succeeded: Bool, failed: [HistoryOperation.FailedCondition])?
     }
 
     var root: Branching
@@ -63,34 +63,34 @@ struct TransactionRun {
     }
 
     /// The selected steps with their index paths.
-    private struct Choice {
+    private struct SelectedSteps {
         var steps: [(place: [Int], step: ExactTransaction.Step)] = []
     }
 
     /// Applies a transaction and returns whether it wrote anything, or nil if the reported result is
     /// impossible.
-    mutating func carryOut(_ transaction: ExactTransaction, on keys: [ExactKey?]) -> Bool? {
+    mutating func apply(_ transaction: ExactTransaction, on keys: [ExactKey?]) -> Bool? {
         let failed = failures(transaction.root.conditions, keys)
         if !failed.isEmpty, transaction.root.otherwise == nil {
             switch transaction.expected {
             case .unknown: return false
-            case .conditions(let told): return agree(told, failed) ? false : nil
+            case .conditions(let reported): return agree(reported, failed) ? false : nil
             case .done, .step: return nil
             }
         }
         if case .conditions = transaction.expected { return nil }
-        var choice = Choice()
+        var choice = SelectedSteps()
         guard choose(transaction.root, failed, at: [], keys, &choice) else { return nil }
-        for (place, step) in choice.steps {
-            guard let refusal = refusal(of: step, keys) else { continue }
+        for (path, step) in choice.steps {
+            guard let rejection = rejection(of: step, keys) else { continue }
             switch transaction.expected {
             case .unknown: return false
-            case .step(let told, let reason): return told == place && reason == refusal ? false : nil
+            case .step(let reported, let reason): return reported == path && reason == rejection ? false : nil
             case .done, .conditions: return nil
             }
         }
         if case .step = transaction.expected { return nil }
-        for (_, step) in choice.steps where !take(step, keys) { return nil }
+        for (_, step) in choice.steps where !applyStep(step, keys) { return nil }
         if transaction.isDry {
             changes = []
             return false
@@ -103,32 +103,32 @@ struct TransactionRun {
     /// Collects the selected steps. Returns false if the response reports different branches.
     private func choose(
         _ branching: ExactTransaction.Branching, _ failed: [HistoryOperation.FailedCondition],
-        at place: [Int], _ keys: [ExactKey?], _ choice: inout Choice
+        at path: [Int], _ keys: [ExactKey?], _ choice: inout SelectedSteps
     ) -> Bool {
-        if let told = branching.told {
-            guard told.succeeded == failed.isEmpty, agree(told.failed, failed) else { return false }
+        if let reported = branching.reported {
+            guard reported.succeeded == failed.isEmpty, agree(reported.failed, failed) else { return false }
         }
         let branch = failed.isEmpty ? branching.then : branching.otherwise ?? []
         for (index, step) in branch.enumerated() {
             guard case .branching(let nested) = step else {
-                choice.steps.append((place + [index], step))
+                choice.steps.append((path + [index], step))
                 continue
             }
             // All conditions are evaluated against the state before the transaction.
             let failures = failures(nested.conditions, keys)
-            guard choose(nested, failures, at: place + [index], keys, &choice) else { return false }
+            guard choose(nested, failures, at: path + [index], keys, &choice) else { return false }
         }
         return true
     }
 
     private func agree(
-        _ told: [HistoryOperation.FailedCondition], _ actual: [HistoryOperation.FailedCondition]
+        _ reported: [HistoryOperation.FailedCondition], _ actual: [HistoryOperation.FailedCondition]
     ) -> Bool {
-        if told.isEmpty { return true }
-        return told.count == actual.count
-            && zip(told, actual).allSatisfy { told, actual in
-                told.index == actual.index && (told.found == nil || told.found == actual.found)
-                    && (told.revision == nil || told.revision == actual.revision)
+        if reported.isEmpty { return true }
+        return reported.count == actual.count
+            && zip(reported, actual).allSatisfy { reported, actual in
+                reported.index == actual.index && (reported.found == nil || reported.found == actual.found)
+                    && (reported.revision == nil || reported.revision == actual.revision)
             }
     }
 
@@ -172,9 +172,9 @@ struct TransactionRun {
 
     // MARK: Steps
 
-    private func refusal(
+    private func rejection(
         of step: ExactTransaction.Step, _ keys: [ExactKey?]
-    ) -> HistoryOperation.StepRefusal? {
+    ) -> HistoryOperation.StepRejection? {
         guard case .part(let part) = step, case .increment(let by) = part.action else { return nil }
         guard let number = values.number(keys[part.key]?.value) else { return .notAnInteger }
         return number.addingReportingOverflow(by).overflow ? .overflow : nil
@@ -187,30 +187,30 @@ struct TransactionRun {
     }
 
     /// Applies a step. Returns false if the reported result is impossible.
-    private mutating func take(_ step: ExactTransaction.Step, _ keys: [ExactKey?]) -> Bool {
+    private mutating func applyStep(_ step: ExactTransaction.Step, _ keys: [ExactKey?]) -> Bool {
         switch step {
-        case .part(let part): return take(part, keys)
-        case .clear(let cleared, let told):
+        case .part(let part): return applyStep(part, keys)
+        case .clear(let cleared, let reported):
             let present = cleared.filter { state(of: $0, keys) != nil }
-            if let told, told != present.count { return false }
+            if let reported, reported != present.count { return false }
             for key in present { changes.append((key, nil)) }
             hasWritten = hasWritten || !present.isEmpty
             return true
-        case .list(let selected, let limit, let told):
-            guard let told else { return true }
+        case .list(let selected, let limit, let reported):
+            guard let reported else { return true }
             let present = selected.filter { state(of: $0, keys) != nil }.prefix(limit)
-            return told.map(\.key) == Array(present)
-                && told.allSatisfy { state(of: $0.key, keys)?.matches($0.seen) == true }
+            return reported.map(\.key) == Array(present)
+                && reported.allSatisfy { state(of: $0.key, keys)?.matches($0.seen) == true }
         case .branching: return true
         }
     }
 
-    private mutating func take(_ part: KeyPart, _ keys: [ExactKey?]) -> Bool {
+    private mutating func applyStep(_ part: KeyPart, _ keys: [ExactKey?]) -> Bool {
         if case .observe = part.action, case .unknown = part.result { return true }
         let old = state(of: part.key, keys)
         var next = old
         let step = ExactStep(values: values, traits: traits[part.key], revision: revision)
-        guard let isWrite = step.take(part, &next) else { return false }
+        guard let isWrite = step.apply(part, &next) else { return false }
         hasWritten = hasWritten || isWrite
         if next != old { changes.append((part.key, next)) }
         return true

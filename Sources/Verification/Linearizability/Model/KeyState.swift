@@ -1,7 +1,7 @@
 // The state of one key, and the parts of operations that concern one key.
 
 /// A revision in the state of a key.
-enum Tag: Hashable {
+enum RevisionTag: Hashable {
     /// No operation reports revisions of this key.
     case untracked
     /// A known revision.
@@ -14,8 +14,8 @@ enum Tag: Hashable {
 struct KeyState: Hashable {
     /// Nil if the key is absent, in which case the other fields are meaningless.
     var value: Value?
-    var revision = Tag.untracked
-    var created = Tag.untracked
+    var revision = RevisionTag.untracked
+    var created = RevisionTag.untracked
     /// Stays 0 if no operation reports versions of this key.
     var version: UInt64 = 0
 
@@ -23,7 +23,7 @@ struct KeyState: Hashable {
 }
 
 /// An observation of an existing key. Nil fields were not reported.
-struct Seen: Equatable {
+struct KeyObservation: Equatable {
     var value: Value?
     var revision: UInt64?
     var created: UInt64?
@@ -45,12 +45,12 @@ struct KeyPart {
         /// The key was absent.
         case absent
         /// The key existed.
-        case present(Seen)
+        case present(KeyObservation)
         /// The write took effect and left this state. `existed` is whether the key existed before, or nil if
         /// not reported.
-        case done(Seen, existed: Bool?)
+        case done(KeyObservation, existed: Bool?)
         /// The write changed nothing.
-        case refused(KeyRefusal)
+        case rejected(KeyRejection)
     }
 
     /// The key's index in the model.
@@ -68,9 +68,9 @@ enum KeyCondition: Hashable {
 }
 
 /// The reason that a write of one key was rejected.
-enum KeyRefusal: Equatable {
+enum KeyRejection: Equatable {
     /// `isReported` is whether the response included `current`. A nil `current` then means an absent key.
-    case condition(current: UInt64?, isTold: Bool)
+    case condition(current: UInt64?, isReported: Bool)
     case notFound
     case notAnInteger
     case overflow
@@ -78,8 +78,8 @@ enum KeyRefusal: Equatable {
 
 extension KeyState {
     /// Resolves the pending revision of `writer` to a reported revision.
-    mutating func resolve(_ writer: Int32, _ told: UInt64) {
-        if case .pending(writer, _) = revision { revision = .exact(told) }
-        if case .pending(writer, _) = created { created = .exact(told) }
+    mutating func resolve(_ writer: Int32, _ reported: UInt64) {
+        if case .pending(writer, _) = revision { revision = .exact(reported) }
+        if case .pending(writer, _) = created { created = .exact(reported) }
     }
 }

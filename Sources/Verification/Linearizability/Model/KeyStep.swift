@@ -26,18 +26,18 @@ struct KeyStep {
     }
 
     /// Applies the step. Returns false if the reported result is impossible.
-    mutating func take(_ part: KeyPart, _ state: inout KeyState) -> Bool {
+    mutating func apply(_ part: KeyPart, _ state: inout KeyState) -> Bool {
         switch (part.action, part.result) {
         case (.delete(let condition, let mustExist), .absent):
             return state.value == nil && !mustExist && (condition == nil || condition == .absent)
         case (_, .absent): return state.value == nil
-        case (_, .present(let seen)): return see(seen, &state)
-        case (_, .refused(let refusal)): return refuse(part.action, refusal, &state)
+        case (_, .present(let seen)): return observe(seen, &state)
+        case (_, .rejected(let rejection)): return checkRejection(part.action, rejection, &state)
         case (.put(let value, let condition), .done(let seen, let existed)):
-            guard agree(existed, state), meet(condition, &state) else { return false }
+            guard agree(existed, state), satisfy(condition, &state) else { return false }
             return write(value, seen, &state)
         case (.delete(let condition, _), .done(_, let existed)):
-            guard agree(existed, state), meet(condition, &state) else { return false }
+            guard agree(existed, state), satisfy(condition, &state) else { return false }
             state = .absent
             return true
         case (.increment(let by), .done(let seen, _)):
@@ -56,11 +56,11 @@ struct KeyStep {
     private mutating func attempt(_ action: KeyPart.Action, _ state: inout KeyState) {
         switch action {
         case .put(let value, let condition):
-            if meet(condition, &state) { _ = write(value, Seen(), &state) }
+            if satisfy(condition, &state) { _ = write(value, KeyObservation(), &state) }
         case .delete(let condition, _):
-            if meet(condition, &state) { state = .absent }
+            if satisfy(condition, &state) { state = .absent }
         case .increment(let by):
-            if let sum = sum(state, by) { _ = write(.number(sum), Seen(), &state) }
+            if let sum = sum(state, by) { _ = write(.number(sum), KeyObservation(), &state) }
         case .observe: break
         }
     }
@@ -77,44 +77,46 @@ struct KeyStep {
 
     // MARK: Writes and observations
 
-    private mutating func write(_ value: Value, _ seen: Seen, _ state: inout KeyState) -> Bool {
+    private mutating func write(_ value: Value, _ seen: KeyObservation, _ state: inout KeyState) -> Bool {
         let isNew = state.value == nil
         let traits = rules.traits[key]
         if traits.tracksVersions {
             state.version = isNew ? 1 : state.version + 1
             guard seen.version == nil || seen.version == state.version else { return false }
         }
-        let mark: Tag =
+        let mark: RevisionTag =
             seen.revision.map { .exact($0) } ?? .pending(by: writer, from: slot)
         if traits.tracksCreation {
             if isNew { state.created = mark }
-            if let created = seen.created, !see(created, state.created, &state) { return false }
+            if let created = seen.created, !observe(created, state.created, &state) { return false }
         }
         if traits.tracksRevisions { state.revision = mark }
         state.value = value
         return true
     }
 
-    private mutating func see(_ seen: Seen, _ state: inout KeyState) -> Bool {
+    private mutating func observe(_ seen: KeyObservation, _ state: inout KeyState) -> Bool {
         guard let value = state.value, seen.value == nil || seen.value == value else { return false }
         if let version = seen.version, version != state.version { return false }
-        if let revision = seen.revision, !see(revision, state.revision, &state) { return false }
-        if let created = seen.created, !see(created, state.created, &state) { return false }
+        if let revision = seen.revision, !observe(revision, state.revision, &state) { return false }
+        if let created = seen.created, !observe(created, state.created, &state) { return false }
         return true
     }
 
     /// Compares a revision in the state with a reported one. A pending revision resolves to the reported one.
-    private mutating func see(_ told: UInt64, _ tag: Tag, _ state: inout KeyState) -> Bool {
+    private mutating func observe(_ reported: UInt64, _ tag: RevisionTag, _ state: inout KeyState) -> Bool {
         switch tag {
         case .untracked: return true
-        case .exact(let revision): return revision == told
+        case .exact(let revision): return revision == reported
         case .pending(let writer, let from):
             // A write that does not report its own revision may still report it as the creation revision.
-            guard told >= from, told <= horizon || writer == self.writer, !rules.isOwned(key, told) else {
+            guard reported >= from, reported <= horizon || writer == self.writer,
+                !rules.isOwned(key, reported)
+            else {
                 return false
             }
-            resolutions.append(Resolution(writer: writer, revision: told))
-            state.resolve(writer, told)
+            resolutions.append(Resolution(writer: writer, revision: reported))
+            state.resolve(writer, reported)
             return true
         }
     }
@@ -122,13 +124,13 @@ struct KeyStep {
     // MARK: Conditions
 
     /// Returns whether a condition holds. A pending revision resolves to the one that the condition names.
-    private mutating func meet(_ condition: KeyCondition?, _ state: inout KeyState) -> Bool {
+    private mutating func satisfy(_ condition: KeyCondition?, _ state: inout KeyState) -> Bool {
         switch condition {
         case nil: return true
         case .absent: return state.value == nil
         case .exists: return state.value != nil
         case .value(let value): return state.value == value
-        case .revision(let revision): return state.value != nil && see(revision, state.revision, &state)
+        case .revision(let revision): return state.value != nil && observe(revision, state.revision, &state)
         }
     }
 
@@ -145,15 +147,15 @@ struct KeyStep {
         }
     }
 
-    private mutating func refuse(
-        _ action: KeyPart.Action, _ refusal: KeyRefusal, _ state: inout KeyState
+    private mutating func checkRejection(
+        _ action: KeyPart.Action, _ rejection: KeyRejection, _ state: inout KeyState
     ) -> Bool {
-        switch (action, refusal) {
-        case (.put(_, let condition?), .condition(let current, let isTold)),
-            (.delete(let condition?, _), .condition(let current, let isTold)):
-            guard isTold else { return mayFail(condition, state) }
+        switch (action, rejection) {
+        case (.put(_, let condition?), .condition(let current, let isReported)),
+            (.delete(let condition?, _), .condition(let current, let isReported)):
+            guard isReported else { return mayFail(condition, state) }
             if let current {
-                guard state.value != nil, see(current, state.revision, &state) else { return false }
+                guard state.value != nil, observe(current, state.revision, &state) else { return false }
             } else if state.value != nil {
                 return false
             }

@@ -18,9 +18,9 @@ protocol SearchModel {
 /// A model's representation of an operation.
 struct ModelOperation {
     /// The operation's position in revision order.
-    enum Place {
+    enum Position {
         /// No revision was reported.
-        case untold
+        case unreported
         /// The operation created this revision.
         case write(UInt64)
         /// The operation observed this revision.
@@ -28,7 +28,7 @@ struct ModelOperation {
     }
 
     var parts: [KeyPart]
-    var place = Place.untold
+    var position = Position.unreported
     /// The store's revision before the invocation. A write that reports no revision has a higher one.
     var floor: UInt64 = 0
     /// For a range delete, the number of deleted keys, if reported.
@@ -39,22 +39,23 @@ struct ModelOperation {
     var isObserver: Bool {
         parts.allSatisfy { part in
             switch part.result {
-            case .absent, .present, .refused: true
+            case .absent, .present, .rejected: true
             case .done, .unknown: false
             }
         }
     }
 
     /// The key revisions that the operation observed but did not create.
-    fileprivate var sightings: [Witness] {
+    fileprivate var observations: [Witness] {
         parts.compactMap { part in
             switch part.result {
             case .present(let seen):
                 seen.revision.map {
                     Witness(revision: $0, key: part.key, value: seen.value, version: seen.version)
                 }
-            case .refused(.condition(let current?, isTold: true)): Witness(revision: current, key: part.key)
-            case .absent, .done, .unknown, .refused: nil
+            case .rejected(.condition(let current?, isReported: true)):
+                Witness(revision: current, key: part.key)
+            case .absent, .done, .unknown, .rejected: nil
             }
         }
     }
@@ -71,7 +72,7 @@ struct Witness {
     var version: UInt64?
 
     /// Returns whether the key could be in the observed state.
-    func isMet(by state: KeyState) -> Bool {
+    func isSatisfied(by state: KeyState) -> Bool {
         switch state.revision {
         case .untracked: return true
         case .exact(let other) where other != revision: return false
@@ -89,14 +90,14 @@ struct ModelCore {
     let optional: [ModelOperation]
     let rules: KeyRules
     /// The revisions that are free for writes with unknown outcomes, or nil if revision order is ignored.
-    let slots: Slots?
+    let slots: RevisionSlots?
     /// Indexed by required operation.
     let isObserver: [Bool]
     /// Sorted by revision. Empty if revision order is ignored.
     private let witnesses: [Witness]
 
     init(
-        required: [ModelOperation], optional: [ModelOperation], rules: KeyRules, slots: Slots?
+        required: [ModelOperation], optional: [ModelOperation], rules: KeyRules, slots: RevisionSlots?
     ) {
         self.required = required
         self.optional = optional
@@ -106,7 +107,7 @@ struct ModelCore {
         var witnesses: [Witness] = []
         if let slots {
             for operation in required {
-                witnesses += operation.sightings.filter { !slots.isTaken($0.revision) }
+                witnesses += operation.observations.filter { !slots.isTaken($0.revision) }
             }
         }
         self.witnesses = witnesses.sorted { ($0.revision, $0.key) < ($1.revision, $1.key) }
@@ -114,7 +115,7 @@ struct ModelCore {
 
     /// Returns whether all observations of revisions above `clock` and up to `last` are satisfied. Must be
     /// called before the store advances past `last`.
-    func isMet(above clock: UInt64, through last: UInt64, _ state: (Int) -> KeyState) -> Bool {
+    func isSatisfied(above clock: UInt64, through last: UInt64, _ state: (Int) -> KeyState) -> Bool {
         var low = 0
         var high = witnesses.count
         while low < high {
@@ -122,7 +123,7 @@ struct ModelCore {
             if witnesses[middle].revision <= clock { low = middle + 1 } else { high = middle }
         }
         while low < witnesses.count, witnesses[low].revision <= last {
-            if !witnesses[low].isMet(by: state(witnesses[low].key)) { return false }
+            if !witnesses[low].isSatisfied(by: state(witnesses[low].key)) { return false }
             low += 1
         }
         return true
@@ -130,8 +131,8 @@ struct ModelCore {
 
     /// Returns the highest revision that must be complete before the operation.
     func last(before operation: ModelOperation) -> UInt64 {
-        switch operation.place {
-        case .untold: 0
+        switch operation.position {
+        case .unreported: 0
         case .write(let revision): revision - 1
         case .read(let revision): revision
         }
@@ -139,11 +140,11 @@ struct ModelCore {
 
     /// Returns a required operation's position once the store has reached `clock`, or nil if it had to come
     /// earlier.
-    func place(
+    func position(
         _ operation: ModelOperation, after clock: UInt64
     ) -> (clock: UInt64, slot: UInt64, horizon: UInt64)? {
-        switch operation.place {
-        case .untold: return (clock, 0, .max)
+        switch operation.position {
+        case .unreported: return (clock, 0, .max)
         case .write(let revision):
             guard clock < revision else { return nil }
             return (revision, revision, revision - 1)
@@ -160,26 +161,26 @@ struct ModelCore {
 }
 
 /// A model of one key.
-struct SoloModel: SearchModel {
+struct SingleKeyModel: SearchModel {
     struct State: Hashable {
         var clock: UInt64 = 0
         var key = KeyState.absent
     }
 
     let core: ModelCore
-    let tokens: Tokens?
+    let tokens: ValueTokens?
     var initial: State { State() }
 
     func required(_ index: Int, _ state: State) -> State? {
         let operation = core.required[index]
-        guard let place = core.place(operation, after: state.clock),
-            core.isMet(above: state.clock, through: core.last(before: operation), { _ in state.key })
+        guard let position = core.position(operation, after: state.clock),
+            core.isSatisfied(above: state.clock, through: core.last(before: operation), { _ in state.key })
         else { return nil }
         var next = state
-        next.clock = place.clock
+        next.clock = position.clock
         var step = KeyStep(
-            rules: core.rules, key: 0, writer: Int32(index), slot: place.slot, horizon: place.horizon)
-        guard step.take(operation.parts[0], &next.key) else { return nil }
+            rules: core.rules, key: 0, writer: Int32(index), slot: position.slot, horizon: position.horizon)
+        guard step.apply(operation.parts[0], &next.key) else { return nil }
         // Observing a revision implies that the store had reached it.
         if core.slots != nil { for seen in step.resolutions { next.clock = max(next.clock, seen.revision) } }
         return next
@@ -190,11 +191,11 @@ struct SoloModel: SearchModel {
         let slot = core.slot(operation, after: state.clock)
         var next = state
         var step = KeyStep(rules: core.rules, key: 0, writer: ~Int32(index), slot: slot, horizon: .max)
-        guard core.slots == nil || core.isMet(above: state.clock, through: slot - 1, { _ in state.key })
+        guard core.slots == nil || core.isSatisfied(above: state.clock, through: slot - 1, { _ in state.key })
         else {
             return nil
         }
-        guard step.take(operation.parts[0], &next.key), next.key != state.key else { return nil }
+        guard step.apply(operation.parts[0], &next.key), next.key != state.key else { return nil }
         if let slots = core.slots {
             next.clock = step.resolutions.reduce(slot) { max($0, slots.free(above: $1.revision)) }
         }
@@ -203,11 +204,11 @@ struct SoloModel: SearchModel {
 
     func isObserver(_ index: Int) -> Bool { core.isObserver[index] }
 
-    func token(of state: State) -> Int { tokens?.token(of: state.key.value) ?? Tokens.none }
+    func token(of state: State) -> Int { tokens?.token(of: state.key.value) ?? ValueTokens.none }
 }
 
 /// A model of several keys that ignores revision order.
-struct JointModel: SearchModel {
+struct MultiKeyModel: SearchModel {
     let core: ModelCore
     let initial: [KeyState]
 
@@ -223,19 +224,19 @@ struct JointModel: SearchModel {
             guard count == total else { return nil }
         }
         var next = state
-        return take(operation, &next, writer: Int32(index)) ? next : nil
+        return apply(operation, &next, writer: Int32(index)) ? next : nil
     }
 
     func optional(_ index: Int, _ state: [KeyState]) -> [KeyState]? {
         var next = state
-        return take(core.optional[index], &next, writer: ~Int32(index)) && next != state ? next : nil
+        return apply(core.optional[index], &next, writer: ~Int32(index)) && next != state ? next : nil
     }
 
     /// Returns whether the step is possible.
-    private func take(_ operation: ModelOperation, _ keys: inout [KeyState], writer: Int32) -> Bool {
+    private func apply(_ operation: ModelOperation, _ keys: inout [KeyState], writer: Int32) -> Bool {
         for part in operation.parts {
             var step = KeyStep(rules: core.rules, key: part.key, writer: writer, slot: 0, horizon: .max)
-            guard step.take(part, &keys[part.key]) else { return false }
+            guard step.apply(part, &keys[part.key]) else { return false }
             for resolution in step.resolutions {
                 for key in keys.indices { keys[key].resolve(resolution.writer, resolution.revision) }
             }
@@ -245,5 +246,5 @@ struct JointModel: SearchModel {
 
     func isObserver(_ index: Int) -> Bool { core.isObserver[index] }
 
-    func token(of state: [KeyState]) -> Int { Tokens.none }
+    func token(of state: [KeyState]) -> Int { ValueTokens.none }
 }

@@ -4,7 +4,7 @@ import Primitives
 /// without one, and optional operations.
 struct JointProblem {
     /// An operation's position in revision order.
-    enum Place {
+    enum Position {
         /// The operation created this revision.
         case write(UInt64)
         /// The operation observed the store at this revision.
@@ -14,11 +14,11 @@ struct JointProblem {
     }
 
     /// A completed operation.
-    struct Member {
+    struct RequiredOperation {
         /// The operation's index in the history.
         var source: Int
         var parts: [KeyPart]
-        var place: Place
+        var position: Position
         /// Operations that returned before this time precede this one. Stale and historical reads have no
         /// predecessors.
         var start: Int64
@@ -32,7 +32,7 @@ struct JointProblem {
     }
 
     /// A write with an unknown outcome.
-    struct Option {
+    struct OptionalWrite {
         var source: Int
         var parts: [KeyPart]
         var start: Int64
@@ -40,10 +40,10 @@ struct JointProblem {
     }
 
     /// An observation of a key, at the revision that wrote it.
-    struct Sighting {
+    struct Observation {
         var revision: UInt64
         var key: Int
-        var seen: Seen
+        var seen: KeyObservation
         /// Whether the key was created at this revision.
         var isCreation = false
     }
@@ -51,7 +51,7 @@ struct JointProblem {
     let history: History
     let values: ValueTable
     let traits: [KeyTraits]
-    private(set) var required: [Member] = []
+    private(set) var required: [RequiredOperation] = []
     /// Indices into `required` of the operations with a known position, in revision order.
     private(set) var pinned: [Int] = []
     /// Indices of the operations without a known position, sorted by start time.
@@ -60,13 +60,13 @@ struct JointProblem {
     private(set) var byEnd: [Int] = []
     /// Writes with unknown outcomes, in equivalence classes. Members of a class differ only in start time and
     /// are sorted by it.
-    private(set) var classes: [[Option]] = []
+    private(set) var classes: [[OptionalWrite]] = []
     /// The revisions that responses claim to have created.
-    let slots: Slots
+    let slots: RevisionSlots
     /// Sorted by revision.
-    private(set) var sightings: [Sighting] = []
+    private(set) var observations: [Observation] = []
     /// Observed revisions that no response claims, in ascending order. Some operation must have created each.
-    private(set) var owed: [UInt64] = []
+    private(set) var unclaimedObserved: [UInt64] = []
     /// Unclaimed revisions that are mentioned anywhere, in ascending order.
     private(set) var named: [UInt64] = []
     /// Whether every revision was created by an operation in the history.
@@ -78,29 +78,29 @@ struct JointProblem {
     func isNamed(_ revision: UInt64) -> Bool {
         if ordersRevisions { return true }
         if slots.isTaken(revision) { return true }
-        let place = named.firstPlace { $0 >= revision }
-        return place < named.count && named[place] == revision
+        let position = named.partitionIndex { $0 >= revision }
+        return position < named.count && named[position] == revision
     }
 
     var startRevision: UInt64 { history.startRevision.rawValue }
 
     init(_ history: History, isDense: Bool) {
-        let compiled = Compiled(history)
+        let compiled = CompiledHistory(history)
         self.history = history
         self.isDense = isDense
         values = compiled.values
         traits = compiled.traits
-        slots = Slots(taken: history.operations.compactMap { $0.writtenRevision?.rawValue }.sorted())
-        var open: [Option] = []
+        slots = RevisionSlots(taken: history.operations.compactMap { $0.writtenRevision?.rawValue }.sorted())
+        var open: [OptionalWrite] = []
         for (index, operation) in history.operations.enumerated() {
             let parts = compiled.parts[index]
-            if operation.isAnswered {
+            if operation.hasResponse {
                 var member = JointProblem.member(index, operation, parts)
                 member.transaction = compiled.transactions[index]
                 required.append(member)
-            } else if operation.isOpenWrite, !parts.isEmpty {
+            } else if operation.isIndeterminateWrite, !parts.isEmpty {
                 open.append(
-                    Option(
+                    OptionalWrite(
                         source: index, parts: parts, start: operation.invoked,
                         transaction: compiled.transactions[index]))
             }
@@ -110,26 +110,28 @@ struct JointProblem {
         collect()
     }
 
-    private static func member(_ index: Int, _ operation: HistoryOperation, _ parts: [KeyPart]) -> Member {
-        let isPast = operation.action.freshness != .linearizable
-        var member = Member(
-            source: index, parts: parts, place: .floating, start: isPast ? .min : operation.invoked,
+    private static func member(_ index: Int, _ operation: HistoryOperation, _ parts: [KeyPart])
+        -> RequiredOperation
+    {
+        let isPast = operation.action.consistency != .linearizable
+        var member = RequiredOperation(
+            source: index, parts: parts, position: .floating, start: isPast ? .min : operation.invoked,
             end: operation.returned ?? .max, isWrite: operation.hasChanged)
-        guard case .ok(let answer, let seen) = operation.outcome else { return member }
+        guard case .ok(let response, let seen) = operation.outcome else { return member }
         if let revision = operation.writtenRevision {
-            member.place = .write(revision.rawValue)
-        } else if case .at(let revision) = operation.action.freshness {
-            member.place = .read(revision.rawValue)
+            member.position = .write(revision.rawValue)
+        } else if case .at(let revision) = operation.action.consistency {
+            member.position = .read(revision.rawValue)
         } else if let seen, !operation.hasChanged {
-            member.place = .read(seen.rawValue)
+            member.position = .read(seen.rawValue)
         }
-        if case (.deleteRange, .deleted(let count, _)) = (operation.action, answer) { member.total = count }
+        if case (.deleteRange, .deleted(let count, _)) = (operation.action, response) { member.total = count }
         return member
     }
 
     private mutating func sort() {
         func position(_ index: Int) -> UInt64? {
-            switch required[index].place {
+            switch required[index].position {
             case .write(let revision): 2 * revision
             case .read(let revision): 2 * revision + 1
             case .floating: nil
@@ -147,8 +149,8 @@ struct JointProblem {
         byEnd = required.indices.sorted { (required[$0].end, $0) < (required[$1].end, $1) }
     }
 
-    private mutating func classify(_ open: [Option]) {
-        var places: [[KeyPart.Key]: Int] = [:]
+    private mutating func classify(_ open: [OptionalWrite]) {
+        var indices: [[KeyPart.Key]: Int] = [:]
         // Operations are in invocation order, so each class is too.
         for option in open {
             if option.transaction != nil {
@@ -156,10 +158,10 @@ struct JointProblem {
                 continue
             }
             let key = option.parts.map { KeyPart.Key(key: $0.key, action: $0.action) }
-            if let place = places[key] {
-                classes[place].append(option)
+            if let position = indices[key] {
+                classes[position].append(option)
             } else {
-                places[key] = classes.count
+                indices[key] = classes.count
                 classes.append([option])
             }
         }
@@ -173,18 +175,21 @@ struct JointProblem {
             for part in option.parts { if let revision = part.conditionRevision { named.insert(revision) } }
         }
         for operation in history.operations { collect(operation, &named) }
-        sightings.sort { ($0.revision, $0.key) < ($1.revision, $1.key) }
-        let owed = Set(sightings.map(\.revision)).filter { !slots.isTaken($0) }
-        self.owed = owed.sorted()
-        self.named = named.filter { $0 < revisionLimit && !slots.isTaken($0) }.union(owed).sorted()
+        observations.sort { ($0.revision, $0.key) < ($1.revision, $1.key) }
+        let unclaimedObserved = Set(observations.map(\.revision)).filter { !slots.isTaken($0) }
+        self.unclaimedObserved = unclaimedObserved.sorted()
+        self.named = named.filter { $0 < revisionLimit && !slots.isTaken($0) }.union(unclaimedObserved)
+            .sorted()
     }
 
     /// Collects the revisions in a transaction's request and response.
     private mutating func collect(_ operation: HistoryOperation, _ named: inout Set<UInt64>) {
         guard case .transaction(let transaction, _) = operation.action else { return }
-        named.formUnion(operation.toldRevisions.map(\.rawValue))
+        named.formUnion(operation.reportedRevisions.map(\.rawValue))
         // A creation revision may appear only in a failed condition. Including other numbers is harmless.
-        if case .ok(let answer, _) = operation.outcome { named.formUnion(answer.failed.compactMap(\.found)) }
+        if case .ok(let response, _) = operation.outcome {
+            named.formUnion(response.failed.compactMap(\.found))
+        }
         for case .number(_, let property, let relation, let number) in transaction.allConditions
         where property != .version {
             named.insert(number)
@@ -197,25 +202,28 @@ struct JointProblem {
     }
 
     private mutating func collect(_ part: KeyPart, _ named: inout Set<UInt64>) {
-        func add(_ seen: Seen, toJoint: inout [Sighting]) {
+        func add(_ seen: KeyObservation, toJoint: inout [Observation]) {
             if let revision = seen.revision {
-                toJoint.append(Sighting(revision: revision, key: part.key, seen: seen))
+                toJoint.append(Observation(revision: revision, key: part.key, seen: seen))
             }
             if let created = seen.created {
                 toJoint.append(
-                    Sighting(
-                        revision: created, key: part.key, seen: Seen(created: created), isCreation: true))
+                    Observation(
+                        revision: created, key: part.key, seen: KeyObservation(created: created),
+                        isCreation: true))
             }
         }
         if let revision = part.conditionRevision { named.insert(revision) }
         switch part.result {
-        case .present(let seen): add(seen, toJoint: &sightings)
+        case .present(let seen): add(seen, toJoint: &observations)
         case .done(let seen, _):
-            add(Seen(created: seen.created), toJoint: &sightings)
-            if let revision = part.conditionRevision { add(Seen(revision: revision), toJoint: &sightings) }
-        case .refused(.condition(let current?, isTold: true)):
-            add(Seen(revision: current), toJoint: &sightings)
-        case .absent, .refused, .unknown: break
+            add(KeyObservation(created: seen.created), toJoint: &observations)
+            if let revision = part.conditionRevision {
+                add(KeyObservation(revision: revision), toJoint: &observations)
+            }
+        case .rejected(.condition(let current?, isReported: true)):
+            add(KeyObservation(revision: current), toJoint: &observations)
+        case .absent, .rejected, .unknown: break
         }
     }
 }
@@ -230,9 +238,9 @@ extension KeyPart {
     }
 }
 
-extension JointProblem.Sighting {
+extension JointProblem.Observation {
     /// Returns whether the key's state after the write at this revision matches the observation.
-    func isMet(by state: ExactKey?) -> Bool {
+    func isSatisfied(by state: ExactKey?) -> Bool {
         guard let state else { return false }
         return isCreation ? state.created == revision : state.matches(seen)
     }

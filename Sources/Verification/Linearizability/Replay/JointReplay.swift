@@ -53,7 +53,7 @@ struct JointReplay {
         var clock: UInt64
         var ended: Int
         var floatBase: Int
-        var mark: Mark
+        var fingerprint: StateFingerprint
     }
 
     /// The maximum size of the dead-end cache, a few hundred megabytes.
@@ -64,7 +64,7 @@ struct JointReplay {
     private(set) var steps = 0
     private var frames: [Frame] = []
     private var cursor = Cursor()
-    private var memo = PlaceMemory()
+    private var memo = DeadEndCache()
 
     // The current search state.
     private var keys: [ExactKey?]
@@ -76,7 +76,7 @@ struct JointReplay {
     private var ended = 0
     private var floatBase = 0
     private var usedOfClass: [UInt16]
-    private var mark = Mark()
+    private var fingerprint = StateFingerprint()
     private var trail: [(key: Int, old: ExactKey?)] = []
 
     private var stuck = 0
@@ -100,9 +100,9 @@ struct JointReplay {
         skipDone()
         while remaining > 0 {
             if steps > budget || memo.size > JointReplay.memoryLimit { return .exhausted }
-            if cursor.stage == 0, takeWithoutChoice() { continue }
+            if cursor.stage == 0, applyForcedStep() { continue }
             if advance() { continue }
-            noteStuck()
+            recordDeadEnd()
             if !backtrack() { return .impossible(stuck: stuck) }
         }
         return .found
@@ -114,11 +114,11 @@ struct JointReplay {
     private var horizon: Int64 { problem.required[problem.byEnd[ended]].end }
 
     /// Applies an eligible operation that rules out no other choice.
-    private mutating func takeWithoutChoice() -> Bool {
+    private mutating func applyForcedStep() -> Bool {
         let horizon = horizon
         if nextPinned < problem.pinned.count {
             let operation = problem.pinned[nextPinned]
-            if case .read(clock) = problem.required[operation].place,
+            if case .read(clock) = problem.required[operation].position,
                 problem.required[operation].start <= horizon,
                 push(.required(operation, at: clock), cursor: nil)
             {
@@ -159,22 +159,23 @@ struct JointReplay {
         let operation = problem.pinned[nextPinned]
         let member = problem.required[operation]
         guard member.start <= horizon else { return nil }
-        switch member.place {
+        switch member.position {
         case .write(let revision):
-            guard clock < revision, !isOwed(above: clock, through: revision - 1) else { return nil }
+            guard clock < revision, !needsWrite(above: clock, through: revision - 1) else { return nil }
             return .required(operation, at: revision)
         case .read(let revision):
-            guard clock <= revision, !isOwed(above: clock, through: revision) else { return nil }
+            guard clock <= revision, !needsWrite(above: clock, through: revision) else { return nil }
             return .required(operation, at: revision)
         case .floating: return nil
         }
     }
 
     /// Returns whether some write must create a revision in this range.
-    private func isOwed(above lower: UInt64, through upper: UInt64) -> Bool {
+    private func needsWrite(above lower: UInt64, through upper: UInt64) -> Bool {
         if problem.isDense { return lower < upper }
-        let place = problem.owed.firstPlace(above: lower)
-        return place < problem.owed.count && problem.owed[place] <= upper
+        let currentFingerprint = problem.unclaimedObserved.partitionIndex(above: lower)
+        return currentFingerprint < problem.unclaimedObserved.count
+            && problem.unclaimedObserved[currentFingerprint] <= upper
     }
 
     /// Returns the revisions available to a write without a reported revision, before the next operation with
@@ -182,7 +183,7 @@ struct JointReplay {
     private func freeRevisions() -> [UInt64] {
         var limit = UInt64.max
         if nextPinned < problem.pinned.count {
-            switch problem.required[problem.pinned[nextPinned]].place {
+            switch problem.required[problem.pinned[nextPinned]].position {
             case .write(let revision): limit = revision - 1
             case .read(let revision): limit = revision
             case .floating: break
@@ -191,15 +192,17 @@ struct JointReplay {
         if problem.isDense {
             return clock + 1 <= limit && !problem.slots.isTaken(clock + 1) ? [clock + 1] : []
         }
-        var place = problem.owed.firstPlace(above: clock)
-        if place < problem.owed.count { limit = min(limit, problem.owed[place]) }
+        var currentFingerprint = problem.unclaimedObserved.partitionIndex(above: clock)
+        if currentFingerprint < problem.unclaimedObserved.count {
+            limit = min(limit, problem.unclaimedObserved[currentFingerprint])
+        }
         var revisions: [UInt64] = []
         var plain = problem.slots.free(above: clock)
-        place = problem.named.firstPlace(above: clock)
-        while place < problem.named.count, problem.named[place] <= limit {
-            revisions.append(problem.named[place])
-            if problem.named[place] == plain { plain = problem.slots.free(above: plain) }
-            place += 1
+        currentFingerprint = problem.named.partitionIndex(above: clock)
+        while currentFingerprint < problem.named.count, problem.named[currentFingerprint] <= limit {
+            revisions.append(problem.named[currentFingerprint])
+            if problem.named[currentFingerprint] == plain { plain = problem.slots.free(above: plain) }
+            currentFingerprint += 1
         }
         if plain <= limit { revisions.append(plain) }
         return revisions
@@ -209,16 +212,16 @@ struct JointReplay {
     private mutating func nextChoice(_ revisions: [UInt64]) -> Choice? {
         let horizon = horizon
         while cursor.stage == 1 {
-            let place = floatBase + cursor.index
-            guard place < problem.floating.count,
-                problem.required[problem.floating[place]].start <= horizon
+            let currentFingerprint = floatBase + cursor.index
+            guard currentFingerprint < problem.floating.count,
+                problem.required[problem.floating[currentFingerprint]].start <= horizon
             else {
                 cursor.stage = 2
                 cursor.index = 0
                 cursor.slot = 0
                 break
             }
-            let operation = problem.floating[place]
+            let operation = problem.floating[currentFingerprint]
             guard !isDone[operation], problem.required[operation].isWrite, cursor.slot < revisions.count
             else {
                 cursor.index += 1
@@ -249,39 +252,41 @@ struct JointReplay {
     /// check.
     private mutating func enter(_ choice: Choice, cursor: Cursor?) -> Bool {
         guard push(choice, cursor: cursor) else { return false }
-        guard let cursor, choice.isBranch, memo.contains(place, used: usedOfClass) else { return true }
+        guard let cursor, choice.isBranch, memo.contains(currentFingerprint, used: usedOfClass) else {
+            return true
+        }
         pop()
         self.cursor = cursor
         return false
     }
 
     /// The fingerprint of the search state, excluding the optional writes used.
-    private var place: Mark {
-        var place = mark
-        place.toggle(clock, kind: 0)
-        return place
+    private var currentFingerprint: StateFingerprint {
+        var currentFingerprint = fingerprint
+        currentFingerprint.toggle(clock, kind: 0)
+        return currentFingerprint
     }
 
     /// Applies a choice. Returns false and changes nothing if it is impossible.
     private mutating func push(_ choice: Choice, cursor: Cursor?) -> Bool {
         steps += 1
         let start = trail.count
-        let oldMark = mark
-        guard carryOut(choice) else {
+        let oldFingerprint = fingerprint
+        guard apply(choice) else {
             undo(to: start)
-            mark = oldMark
+            fingerprint = oldFingerprint
             return false
         }
         frames.append(
             Frame(
                 choice: choice, cursor: cursor, trail: start, clock: clock, ended: ended,
-                floatBase: floatBase, mark: oldMark))
+                floatBase: floatBase, fingerprint: oldFingerprint))
         switch choice {
         case .required(let operation, let revision):
             isDone[operation] = true
-            mark.toggle(UInt64(operation), kind: 1)
+            fingerprint.toggle(UInt64(operation), kind: 1)
             remaining -= 1
-            switch problem.required[operation].place {
+            switch problem.required[operation].position {
             case .write, .read:
                 nextPinned += 1
                 clock = revision
@@ -296,48 +301,48 @@ struct JointReplay {
         return true
     }
 
-    private mutating func carryOut(_ choice: Choice) -> Bool {
+    private mutating func apply(_ choice: Choice) -> Bool {
         switch choice {
         case .required(let operation, let revision):
             let member = problem.required[operation]
             if let total = member.total {
                 guard member.parts.count(where: { keys[$0.key] != nil }) == total else { return false }
             }
-            guard take(member.parts, member.transaction, at: revision) != nil else { return false }
-            return !member.isWrite || isAsSeen(at: revision)
+            guard applyOperation(member.parts, member.transaction, at: revision) != nil else { return false }
+            return !member.isWrite || matchesObservations(at: revision)
         case .optional(let group, let revision):
             let before = trail.count
             let option = problem.classes[group][Int(usedOfClass[group])]
             // A write that changes nothing is pointless, unless its revision is needed.
-            guard take(option.parts, option.transaction, at: revision) == true,
+            guard applyOperation(option.parts, option.transaction, at: revision) == true,
                 problem.isDense || trail.count > before
             else { return false }
-            return isAsSeen(at: revision)
+            return matchesObservations(at: revision)
         }
     }
 
     /// Returns whether anything was written, or nil if the operation is impossible.
-    private mutating func take(
+    private mutating func applyOperation(
         _ parts: [KeyPart], _ transaction: ExactTransaction?, at revision: UInt64
     ) -> Bool? {
-        let name = problem.isNamed(revision) ? revision : ExactKey.nameless
-        if let transaction { return take(transaction, name) }
+        let name = problem.isNamed(revision) ? revision : ExactKey.unnamed
+        if let transaction { return applyOperation(transaction, name) }
         var hasWritten = false
         for part in parts {
             let old = keys[part.key]
             var next = old
             let step = ExactStep(
                 values: problem.values, traits: problem.traits[part.key], revision: name)
-            guard let isWrite = step.take(part, &next) else { return nil }
+            guard let isWrite = step.apply(part, &next) else { return nil }
             hasWritten = hasWritten || isWrite
             set(part.key, next)
         }
         return hasWritten
     }
 
-    private mutating func take(_ transaction: ExactTransaction, _ revision: UInt64) -> Bool? {
+    private mutating func applyOperation(_ transaction: ExactTransaction, _ revision: UInt64) -> Bool? {
         var run = TransactionRun(values: problem.values, traits: problem.traits, revision: revision)
-        guard let hasWritten = run.carryOut(transaction, on: keys) else { return nil }
+        guard let hasWritten = run.apply(transaction, on: keys) else { return nil }
         for (key, state) in run.changes { set(key, state) }
         return hasWritten
     }
@@ -347,16 +352,18 @@ struct JointReplay {
         if next == old { return }
         trail.append((key, old))
         keys[key] = next
-        mark.change(key, from: old, to: next)
+        fingerprint.change(key, from: old, to: next)
     }
 
     /// Returns whether the keys match all observations of this revision.
-    private func isAsSeen(at revision: UInt64) -> Bool {
-        var place = problem.sightings.firstPlace { $0.revision >= revision }
-        while place < problem.sightings.count, problem.sightings[place].revision == revision {
-            let sighting = problem.sightings[place]
-            if !sighting.isMet(by: keys[sighting.key]) { return false }
-            place += 1
+    private func matchesObservations(at revision: UInt64) -> Bool {
+        var currentFingerprint = problem.observations.partitionIndex { $0.revision >= revision }
+        while currentFingerprint < problem.observations.count,
+            problem.observations[currentFingerprint].revision == revision
+        {
+            let observed = problem.observations[currentFingerprint]
+            if !observed.isSatisfied(by: keys[observed.key]) { return false }
+            currentFingerprint += 1
         }
         return true
     }
@@ -380,12 +387,12 @@ struct JointReplay {
         clock = frame.clock
         ended = frame.ended
         floatBase = frame.floatBase
-        mark = frame.mark
+        fingerprint = frame.fingerprint
         switch frame.choice {
         case .required(let operation, _):
             isDone[operation] = false
             remaining += 1
-            if case .floating = problem.required[operation].place { break }
+            if case .floating = problem.required[operation].position { break }
             nextPinned -= 1
         case .optional(let group, _): usedOfClass[group] -= 1
         }
@@ -394,7 +401,9 @@ struct JointReplay {
     /// Backtracks to the last state with an untried choice. Returns false if there is none.
     private mutating func backtrack() -> Bool {
         while let frame = frames.last {
-            if frame.cursor != nil, frame.choice.isBranch { memo.insert(place, used: usedOfClass) }
+            if frame.cursor != nil, frame.choice.isBranch {
+                memo.insert(currentFingerprint, used: usedOfClass)
+            }
             pop()
             if let cursor = frame.cursor {
                 self.cursor = cursor
@@ -405,7 +414,7 @@ struct JointReplay {
     }
 
     /// Records the blocking operation at the deepest point reached.
-    private mutating func noteStuck() {
+    private mutating func recordDeadEnd() {
         let count = problem.required.count - remaining
         guard count > furthest else { return }
         furthest = count

@@ -13,30 +13,30 @@ struct RevisionGaps {
     private let order: RevisionOrder
     /// The highest reported revision, and the operation that reported it.
     private let last: (revision: UInt64, id: Int)?
-    private let slots: Slots
+    private let slots: RevisionSlots
     /// For each key, the revision ranges in which it was observed unchanged, sorted by start. Each `end` is
     /// the running maximum.
-    private var still: [[UInt8]: [(start: UInt64, end: UInt64)]] = [:]
+    private var unchanged: [[UInt8]: [(start: UInt64, end: UInt64)]] = [:]
 
     init(_ history: History, _ order: RevisionOrder) {
         self.history = history
         self.order = order
-        slots = Slots(taken: order.writes.map(\.revision))
+        slots = RevisionSlots(taken: order.writes.map(\.revision))
         last = history.operations.compactMap { operation in
-            operation.toldRevisions.map { (revision: $0.rawValue, id: operation.id) }.max { $0 < $1 }
+            operation.reportedRevisions.map { (revision: $0.rawValue, id: operation.id) }.max { $0 < $1 }
         }.max { $0 < $1 }
         let lowest = slots.free(above: history.startRevision.rawValue)
         first = last.flatMap { lowest <= $0.revision ? lowest : nil }
         for operation in history.operations {
             guard case .ok(_, let seen?) = operation.outcome else { continue }
-            for (key, revision) in operation.sightedRevisions where revision < seen.rawValue {
-                still[key, default: []].append((revision + 1, seen.rawValue))
+            for (key, revision) in operation.observedRevisions where revision < seen.rawValue {
+                unchanged[key, default: []].append((revision + 1, seen.rawValue))
             }
         }
-        for key in still.keys {
+        for key in unchanged.keys {
             var highest: UInt64 = 0
-            still[key]?.sort { $0 < $1 }
-            still[key] = still[key]?.map { span in
+            unchanged[key]?.sort { $0 < $1 }
+            unchanged[key] = unchanged[key]?.map { span in
                 highest = max(highest, span.end)
                 return (span.start, highest)
             }
@@ -46,28 +46,31 @@ struct RevisionGaps {
     /// Finds a revision that no write could have created, considering each write independently.
     func finding() -> Finding? {
         guard let last else { return nil }
-        let openWrites = history.operations.indices.filter { history.operations[$0].isOpenWrite }
+        let indeterminateWrites = history.operations.indices.filter {
+            history.operations[$0].isIndeterminateWrite
+        }
         // One more gap than there are writes is enough to prove a violation.
         let gaps = slots.free(
-            above: history.startRevision.rawValue, through: last.revision, limit: openWrites.count + 1)
-        var matching = Matching(left: gaps.count, right: openWrites.count) { gap, write in
-            canHaveMade(gaps[gap], openWrites[write])
+            above: history.startRevision.rawValue, through: last.revision,
+            limit: indeterminateWrites.count + 1)
+        var matching = Matching(left: gaps.count, right: indeterminateWrites.count) { gap, write in
+            couldHaveCreated(gaps[gap], indeterminateWrites[write])
         }
         return matching.unmatched().map { finding(gaps[$0]) }
     }
 
-    private func canHaveMade(_ revision: UInt64, _ index: Int) -> Bool {
+    private func couldHaveCreated(_ revision: UInt64, _ index: Int) -> Bool {
         guard revision > order.floors[index] else { return false }
         let write = history.operations[index]
         if case .deleteRange = write.action { return true }
         if case .transaction(let transaction, _) = write.action, !transaction.selections.isEmpty {
             return true
         }
-        return write.namedKeys.contains { key in !isStill(key, revision) }
+        return write.namedKeys.contains { key in !isUnchanged(key, revision) }
     }
 
-    private func isStill(_ key: [UInt8], _ revision: UInt64) -> Bool {
-        guard let spans = still[key] else { return false }
+    private func isUnchanged(_ key: [UInt8], _ revision: UInt64) -> Bool {
+        guard let spans = unchanged[key] else { return false }
         var low = 0
         var high = spans.count
         while low < high {
@@ -86,7 +89,7 @@ struct RevisionGaps {
         for write in neighbours {
             if let write { proof.append(history.operations[write.operation].id) }
         }
-        let open = history.operations.contains { $0.isOpenWrite }
+        let open = history.operations.contains { $0.isIndeterminateWrite }
         let labelled = history.operations.filter(\.isFailedWrite).prefix(5).map { "operation \($0.id)" }
         let reason =
             "no operation could have created revision \(revision)"

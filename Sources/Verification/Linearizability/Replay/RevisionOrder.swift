@@ -15,7 +15,7 @@ struct RevisionOrder {
     /// For each operation, the highest revision reported before it was invoked.
     let floors: [UInt64]
     /// For each operation, the index of the operation that reported its floor.
-    private let floorTellers: [Int?]
+    private let floorSources: [Int?]
     /// For each operation, the lowest revision of any write invoked after it returned.
     private let ceilings: [UInt64]
 
@@ -32,28 +32,30 @@ struct RevisionOrder {
         self.writes = writes
 
         // Operations are in invocation order. Two that share an instant are concurrent.
-        let returned = operations.indices.filter { operations[$0].isAnswered }.sorted { a, b in
+        let returned = operations.indices.filter { operations[$0].hasResponse }.sorted { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
         var floors: [UInt64] = []
-        var tellers: [Int?] = []
+        var sources: [Int?] = []
         var highest: UInt64 = history.startRevision.rawValue
-        var teller: Int?
-        var place = 0
+        var source: Int?
+        var position = 0
         for operation in operations {
-            while place < returned.count, (operations[returned[place]].returned ?? .max) < operation.invoked {
-                let told = operations[returned[place]].toldRevisions.map(\.rawValue).max() ?? 0
-                if told > highest {
-                    highest = told
-                    teller = returned[place]
+            while position < returned.count,
+                (operations[returned[position]].returned ?? .max) < operation.invoked
+            {
+                let reported = operations[returned[position]].reportedRevisions.map(\.rawValue).max() ?? 0
+                if reported > highest {
+                    highest = reported
+                    source = returned[position]
                 }
-                place += 1
+                position += 1
             }
             floors.append(highest)
-            tellers.append(teller)
+            sources.append(source)
         }
         self.floors = floors
-        floorTellers = tellers
+        floorSources = sources
 
         var ceilings = [UInt64](repeating: .max, count: operations.count)
         var lowest = UInt64.max
@@ -70,24 +72,24 @@ struct RevisionOrder {
 
     /// Returns an operation's position in revision order. In the interval, a write of revision r is at 2r and
     /// a read of r at 2r + 1.
-    func place(of index: Int) -> (ModelOperation.Place, Interval) {
+    func position(of index: Int) -> (ModelOperation.Position, Interval) {
         let operation = history.operations[index]
         if let revision = operation.writtenRevision?.rawValue {
             let time = Int64(2 * revision)
             return (.write(revision), Interval(start: time, end: time))
         }
         guard case .ok(_, let seen) = operation.outcome else {
-            return (.untold, Interval(start: Int64(2 * floors[index] + 1), end: .max))
+            return (.unreported, Interval(start: Int64(2 * floors[index] + 1), end: .max))
         }
-        if case .at(let revision) = operation.action.freshness { return at(revision.rawValue) }
+        if case .at(let revision) = operation.action.consistency { return at(revision.rawValue) }
         if let seen { return at(seen.rawValue) }
-        let start = operation.action.freshness == .stale ? 0 : Int64(2 * floors[index] + 1)
+        let start = operation.action.consistency == .stale ? 0 : Int64(2 * floors[index] + 1)
         let ceiling = ceilings[index]
         let end = ceiling == .max ? Int64.max : Int64(2 * ceiling - 1)
-        return (.untold, Interval(start: start, end: max(start, end)))
+        return (.unreported, Interval(start: start, end: max(start, end)))
     }
 
-    private func at(_ revision: UInt64) -> (ModelOperation.Place, Interval) {
+    private func at(_ revision: UInt64) -> (ModelOperation.Position, Interval) {
         let time = Int64(2 * revision + 1)
         return (.read(revision), Interval(start: time, end: time))
     }
@@ -104,17 +106,17 @@ struct RevisionOrder {
                     + "\(write.revision)")
         }
         for (index, operation) in history.operations.enumerated() {
-            if let finding = late(operation, index) { return finding }
+            if let finding = orderViolation(operation, index) { return finding }
         }
         return nil
     }
 
-    private func late(_ operation: HistoryOperation, _ index: Int) -> Finding? {
+    private func orderViolation(_ operation: HistoryOperation, _ index: Int) -> Finding? {
         let floor = floors[index]
         var proof = [operation.id]
-        if let teller = floorTellers[index] { proof.insert(history.operations[teller].id, at: 0) }
+        if let source = floorSources[index] { proof.insert(history.operations[source].id, at: 0) }
         let before =
-            floorTellers[index].map {
+            floorSources[index].map {
                 "after operation \(history.operations[$0].id) had returned from a store"
             }
             ?? "in a store"
@@ -126,16 +128,17 @@ struct RevisionOrder {
                     + "\(floor), but it created revision \(revision)")
         }
         guard case .ok(_, let seen?) = operation.outcome else { return nil }
-        if operation.action.freshness == .linearizable, seen.rawValue < floor {
+        if operation.action.consistency == .linearizable, seen.rawValue < floor {
             return Finding(
                 kind: .order, culprit: operation.id, proof: proof,
                 reason: "operation \(operation.id) was invoked \(before) that had reached revision "
                     + "\(floor), but it saw only revision \(seen)")
         }
-        if let told = operation.toldRevisions.max(), told > seen {
+        if let reported = operation.reportedRevisions.max(), reported > seen {
             return Finding(
                 kind: .malformedAnswer, culprit: operation.id, proof: [operation.id],
-                reason: "operation \(operation.id) reports revision \(told) although it claims to reflect "
+                reason:
+                    "operation \(operation.id) reports revision \(reported) although it claims to reflect "
                     + "only revision \(seen)")
         }
         return nil
@@ -146,7 +149,7 @@ struct RevisionOrder {
         let owned = Set(writes.map(\.revision))
         var seen: [UInt64: (key: [UInt8], operation: Int)] = [:]
         for operation in history.operations {
-            for (key, revision) in operation.sightedRevisions where !owned.contains(revision) {
+            for (key, revision) in operation.observedRevisions where !owned.contains(revision) {
                 guard let other = seen[revision] else {
                     seen[revision] = (key, operation.id)
                     continue
@@ -154,7 +157,7 @@ struct RevisionOrder {
                 if other.key == key { continue }
                 let pair: Set<[UInt8]> = [key, other.key]
                 let isExplained = history.operations.contains { write in
-                    write.isOpenWrite && Set(write.namedKeys).isSuperset(of: pair)
+                    write.isIndeterminateWrite && Set(write.namedKeys).isSuperset(of: pair)
                 }
                 if isExplained { continue }
                 return Finding(
@@ -171,14 +174,14 @@ struct RevisionOrder {
 
 extension HistoryOperation {
     /// The key revisions that the operation observed but did not create.
-    var sightedRevisions: [(key: [UInt8], revision: UInt64)] {
-        guard case .ok(let answer, _) = outcome else { return [] }
-        switch (action, answer) {
-        case (.get(let key, _), .found(let sighting)):
-            return sighting.revision.map { [(key, $0.rawValue)] } ?? []
+    var observedRevisions: [(key: [UInt8], revision: UInt64)] {
+        guard case .ok(let response, _) = outcome else { return [] }
+        switch (action, response) {
+        case (.get(let key, _), .found(let observed)):
+            return observed.revision.map { [(key, $0.rawValue)] } ?? []
         case (.list, .items(let items)):
-            return items.compactMap { item in item.sighting.revision.map { (item.key, $0.rawValue) } }
-        case (_, .refused(.condition(.revision(let revision)))):
+            return items.compactMap { item in item.observed.revision.map { (item.key, $0.rawValue) } }
+        case (_, .rejected(.condition(.revision(let revision)))):
             return namedKeys.map { ($0, revision.rawValue) }
         default: return []
         }

@@ -26,10 +26,10 @@ struct RevisionReplay {
     /// Returns the verdict, with a shrunk counterexample.
     func verdict(shortening: Int) -> Verdict {
         switch finding() {
-        case .fine: return .linearizable
+        case .valid: return .linearizable
         case .undecided(let doubt): return .undecided(doubt)
         case .violation(let finding):
-            if finding.isAboutAll {
+            if finding.needsAllOperations {
                 return RevisionReplay.explained(history, finding, budget, shortening)
             }
             let keys = finding.keys.map { Set($0) }
@@ -40,16 +40,16 @@ struct RevisionReplay {
             let explainer = Explainer(history, finding, limit: shortening, details: details) {
                 candidate, keys in
                 RevisionReplay(candidate, budget: min(budget, trialBudget), only: keys, taken: others)
-                    .answers()
+                    .checkPerKey()
             }
             let example = explainer.counterexample()
-            return .violation(example.isMinimal ? example : plainEvidence(shortening) ?? example)
+            return .violation(example.isMinimal ? example : blackBoxCounterexample(shortening) ?? example)
         }
     }
 
     /// Returns the raw result.
     private func finding() -> CheckResult {
-        if let finding = malformedAnswer(in: history) { return .violation(finding) }
+        if let finding = malformedResponse(in: history) { return .violation(finding) }
         if let operation = history.operations.first(where: { $0.hasChanged && $0.writtenRevision == nil }) {
             return .undecided(
                 .noRevisions("operation \(operation.id) changed the store but does not report its revision"))
@@ -57,21 +57,21 @@ struct RevisionReplay {
         let order = RevisionOrder(history)
         if let finding = order.finding() { return .violation(finding) }
         // Most violations show in a single key, where they are faster to find and explain.
-        let answers = answers()
-        if case .violation = answers { return answers }
+        let checkPerKey = checkPerKey()
+        if case .violation = checkPerKey { return checkPerKey }
         if let finding = order.sharedRevision() { return .violation(finding) }
         if history.isExclusive, let finding = RevisionGaps(history, order).finding() {
             return .violation(finding)
         }
         let whole = RevisionReplay.whole(history, budget: budget)
-        if case .undecided = whole, case .undecided = answers { return answers }
+        if case .undecided = whole, case .undecided = checkPerKey { return checkPerKey }
         return whole
     }
 
     /// Returns a minimal counterexample that does not rely on revisions, which is sometimes easier to find.
-    private func plainEvidence(_ shortening: Int) -> Counterexample? {
+    private func blackBoxCounterexample(_ shortening: Int) -> Counterexample? {
         guard shortening > 0 else { return nil }
-        let search = BlackBox(history, scope: .keys, budget: min(budget, trialBudget))
+        let search = BlackBoxChecker(history, scope: .keys, budget: min(budget, trialBudget))
         guard let example = search.verdict(shortening: shortening).counterexample, example.isMinimal else {
             return nil
         }
@@ -82,11 +82,11 @@ struct RevisionReplay {
 
     /// Checks a history whose writes may not report revisions, and shrinks any counterexample.
     static func remainder(of history: History, budget: Int, shortening: Int) -> Verdict {
-        if let finding = malformedAnswer(in: history) ?? RevisionOrder(history).finding() {
+        if let finding = malformedResponse(in: history) ?? RevisionOrder(history).finding() {
             return explained(history, finding, budget, shortening)
         }
         switch whole(history, budget: budget) {
-        case .fine: return .linearizable
+        case .valid: return .linearizable
         case .undecided(let doubt): return .undecided(doubt)
         case .violation(let finding): return explained(history, finding, budget, shortening)
         }
@@ -106,15 +106,15 @@ struct RevisionReplay {
     private static func whole(_ history: History, budget: Int) -> CheckResult {
         var replay = JointReplay(JointProblem(history, isDense: history.isExclusive), budget: budget)
         switch replay.run() {
-        case .found: return .fine
+        case .found: return .valid
         case .exhausted:
             return .undecided(.budget("the replay of all keys together took more than \(budget) steps"))
         case .impossible(let stuck):
             if history.isExclusive, let gap = gap(history, budget: budget) { return .violation(gap) }
             var finding = Finding(
-                kind: .answer, keys: Compiled(history).keys, culprit: history.operations[stuck].id,
+                kind: .answer, keys: CompiledHistory(history).keys, culprit: history.operations[stuck].id,
                 scope: .whole)
-            finding.isAboutAll = true
+            finding.needsAllOperations = true
             return .violation(finding)
         }
     }
@@ -130,34 +130,35 @@ struct RevisionReplay {
     // MARK: Per key
 
     /// Checks that every response matches its key's state at its revision.
-    private func answers() -> CheckResult {
-        let compiled = Compiled(history, only: only)
+    private func checkPerKey() -> CheckResult {
+        let compiled = CompiledHistory(history, only: only)
         let order = RevisionOrder(history)
-        let slots = Slots(taken: (order.writes.map(\.revision) + taken).sorted())
-        return compiled.ask(compiled.singleKeys, scope: .keys, budget: budget, name: "replay") {
-            question(compiled, $0, $1, order, slots)
+        let slots = RevisionSlots(taken: (order.writes.map(\.revision) + taken).sorted())
+        return compiled.check(compiled.singleKeys, scope: .keys, budget: budget, name: "replay") {
+            query(compiled, $0, $1, order, slots)
         }
     }
 
-    private func question(
-        _ compiled: Compiled, _ group: [Int], _ members: [Int], _ order: RevisionOrder, _ slots: Slots
-    ) -> Question {
-        var required: [Question.Member] = []
-        var optional: [Question.Member] = []
+    private func query(
+        _ compiled: CompiledHistory, _ group: [Int], _ members: [Int], _ order: RevisionOrder,
+        _ slots: RevisionSlots
+    ) -> SearchQuery {
+        var required: [SearchQuery.Member] = []
+        var optional: [SearchQuery.Member] = []
         for index in members {
             let source = history.operations[index]
-            let (place, interval) = order.place(of: index)
+            let (position, interval) = order.position(of: index)
             for var operation in compiled.operations(index, in: group) {
-                operation.place = place
+                operation.position = position
                 operation.floor = order.floors[index]
-                let member = Question.Member(source: index, operation: operation, interval: interval)
-                if source.isAnswered { required.append(member) } else { optional.append(member) }
+                let member = SearchQuery.Member(source: index, operation: operation, interval: interval)
+                if source.hasResponse { required.append(member) } else { optional.append(member) }
             }
         }
         let rules = KeyRules(
             values: compiled.values, traits: group.map { compiled.traits[$0] },
             isOwned: { _, revision in slots.isTaken(revision) })
-        return Question(
+        return SearchQuery(
             required: required, optional: optional, keyCount: group.count, rules: rules, slots: slots,
             budget: budget)
     }

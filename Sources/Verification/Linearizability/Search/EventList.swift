@@ -31,11 +31,11 @@ struct EventList {
         times = [.min] + order.map(time)
         var calls = [Int32](repeating: 0, count: count)
         var returns = calls
-        for (place, event) in order.enumerated() {
+        for (index, event) in order.enumerated() {
             if event & 1 == 0 {
-                calls[Int(event >> 1)] = Int32(place + 1)
+                calls[Int(event >> 1)] = Int32(index + 1)
             } else {
-                returns[Int(event >> 1)] = Int32(place + 1)
+                returns[Int(event >> 1)] = Int32(index + 1)
             }
         }
         self.calls = calls

@@ -40,18 +40,18 @@ struct Memo {
     mutating func insert(_ state: Int32, hash: UInt64, done: Window, used: [UInt64]) -> Bool {
         if 2 * entries.count >= table.count { grow() }
         let hash = hash ^ mixed(UInt64(UInt32(bitPattern: state)))
-        var place = Int(truncatingIfNeeded: hash) & (table.count - 1)
-        while table[place] != 0 {
-            let index = Int(table[place]) - 1
+        var slot = Int(truncatingIfNeeded: hash) & (table.count - 1)
+        while table[slot] != 0 {
+            let index = Int(table[slot]) - 1
             if matches(entries[index], state, hash, done) { return add(used, to: index) }
-            place = (place + 1) & (table.count - 1)
+            slot = (slot + 1) & (table.count - 1)
         }
         let entry = Entry(
             hash: hash, state: state, first: Int32(done.first), count: Int32(done.words.count),
             words: arena.count, used: -1)
         arena.append(contentsOf: done.words)
         entries.append(entry)
-        table[place] = UInt32(entries.count)
+        table[slot] = UInt32(entries.count)
         return add(used, to: entries.count - 1)
     }
 
@@ -67,15 +67,15 @@ struct Memo {
 
     /// Returns false if a subset of `used` is already stored.
     private mutating func add(_ used: [UInt64], to index: Int) -> Bool {
-        var place = entries[index].used
-        while place >= 0 {
+        var slot = entries[index].used
+        while slot >= 0 {
             var isSubset = true
-            for (offset, word) in used.enumerated() where arena[place + 1 + offset] & ~word != 0 {
+            for (offset, word) in used.enumerated() where arena[slot + 1 + offset] & ~word != 0 {
                 isSubset = false
                 break
             }
             if isSubset { return false }
-            place = Int(Int64(bitPattern: arena[place]))
+            slot = Int(Int64(bitPattern: arena[slot]))
         }
         let next = Int64(entries[index].used)
         entries[index].used = arena.count
@@ -87,15 +87,15 @@ struct Memo {
     private mutating func grow() {
         table = [UInt32](repeating: 0, count: 2 * table.count)
         for (index, entry) in entries.enumerated() {
-            var place = Int(truncatingIfNeeded: entry.hash) & (table.count - 1)
-            while table[place] != 0 { place = (place + 1) & (table.count - 1) }
-            table[place] = UInt32(index + 1)
+            var slot = Int(truncatingIfNeeded: entry.hash) & (table.count - 1)
+            while table[slot] != 0 { slot = (slot + 1) & (table.count - 1) }
+            table[slot] = UInt32(index + 1)
         }
     }
 }
 
 /// Mixes the bits of a number with the SplitMix64 finalizer.
 func mixed(_ number: UInt64) -> UInt64 {
-    var generator = SeededGenerator(seed: number)
+    var generator = SeededRandom(seed: number)
     return generator.next()
 }

@@ -20,11 +20,11 @@ struct SearchProblem {
     /// The start index of each class, followed by the number of optional operations. Members of a class
     /// differ only in start time.
     var classes: [Int] = [0]
-    var tokens: Tokens?
+    var tokens: ValueTokens?
     /// The maximum number of steps.
     var budget: Int
     /// The maximum number of memoized states. Each takes a few hundred bytes, or more with many keys.
-    var placeLimit = 1_000_000
+    var stateLimit = 1_000_000
 }
 
 enum SearchResult: Equatable {
@@ -84,7 +84,7 @@ struct Search<Model: SearchModel> {
     private var usedOfClass: [Int]
     /// For each token, the number of remaining operations that require it and that can produce it.
     private var needed: [Int]
-    private var makers: [Int]
+    private var producers: [Int]
 
     private var stuck = 0
     private var reached: [SearchChoice] = []
@@ -103,20 +103,20 @@ struct Search<Model: SearchModel> {
         used = [UInt64](repeating: 0, count: usedCount)
         usedOfClass = [Int](repeating: 0, count: problem.classes.count - 1)
         needed = [Int](repeating: 0, count: problem.tokens?.count ?? 0)
-        makers = needed
+        producers = needed
         if let tokens = problem.tokens {
             for token in tokens.needs where token >= 0 { needed[token] += 1 }
-            for token in tokens.makes + tokens.mayMake where token >= 0 { makers[token] += 1 }
+            for token in tokens.produces + tokens.mayProduce where token >= 0 { producers[token] += 1 }
         }
     }
 
     /// Runs the search to completion.
     mutating func run() -> SearchResult {
         while remaining > 0 {
-            if steps > problem.budget || memo.count > problem.placeLimit { return .exhausted }
-            if case .start = cursor, takeObserver() { continue }
+            if steps > problem.budget || memo.count > problem.stateLimit { return .exhausted }
+            if case .start = cursor, applyObserver() { continue }
             if advance() { continue }
-            noteStuck()
+            recordDeadEnd()
             if !backtrack() { return .impossible(stuck: stuck, reached: reached) }
         }
         return .found(frames.map(\.choice))
@@ -125,7 +125,7 @@ struct Search<Model: SearchModel> {
     // MARK: Choices
 
     /// Applies an eligible read-only operation, if there is one.
-    private mutating func takeObserver() -> Bool {
+    private mutating func applyObserver() -> Bool {
         var node = list.node(after: EventList.head)
         while !list.isReturn(node) {
             let operation = list.operation(node)
@@ -144,7 +144,7 @@ struct Search<Model: SearchModel> {
     /// Applies the next choice that leads to an unvisited state.
     private mutating func advance() -> Bool {
         var node = list.node(after: EventList.head)
-        if case .required(let place) = cursor { node = place }
+        if case .required(let index) = cursor { node = index }
         if case .optional(let group) = cursor { return advanceOptional(from: group) }
         let isOnlyChoice = problem.optional.isEmpty && isAlone(node)
         while node != EventList.head, !list.isReturn(node) {
@@ -193,7 +193,7 @@ struct Search<Model: SearchModel> {
     private mutating func enter(_ choice: SearchChoice, _ next: Model.State, cursor: Cursor?) -> Bool {
         let from = model.token(of: states[Int(state)])
         push(choice, code(of: next), cursor: cursor)
-        if from >= 0, needed[from] > 0, makers[from] == 0, model.token(of: next) != from {
+        if from >= 0, needed[from] > 0, producers[from] == 0, model.token(of: next) != from {
             pop()
             return false
         }
@@ -277,14 +277,14 @@ struct Search<Model: SearchModel> {
         switch choice {
         case .required(let operation):
             if tokens.needs[operation] >= 0 { needed[tokens.needs[operation]] += change }
-            if tokens.makes[operation] >= 0 { makers[tokens.makes[operation]] += change }
+            if tokens.produces[operation] >= 0 { producers[tokens.produces[operation]] += change }
         case .optional(let operation):
-            if tokens.mayMake[operation] >= 0 { makers[tokens.mayMake[operation]] += change }
+            if tokens.mayProduce[operation] >= 0 { producers[tokens.mayProduce[operation]] += change }
         }
     }
 
     /// Records the deepest point reached and the operation that blocked the search there.
-    private mutating func noteStuck() {
+    private mutating func recordDeadEnd() {
         let count = problem.required.count - remaining
         guard count > reachedCount else { return }
         reachedCount = count

@@ -23,17 +23,17 @@ extension DiskCore {
 
     mutating func updateArmed() {
         isArmed = !oneShots.isEmpty || !faults.isNone
-        isRotting =
+        isDecaying =
             faults[.bitRot] + faults[.unreadableSector] > 0
             || oneShots.contains { $0.fault == .bitRot || $0.fault == .unreadableSector }
     }
 
-    mutating func note(
+    mutating func record(
         _ fault: DiskFault, _ path: String, _ bytes: Range<Int> = 0..<0, isCounted: Bool = true
     ) {
         if isCounted { counters[fault] += 1 }
         if fault.failsSync, "\(path)/".contains("/log/") { counters.failedLogSyncs += 1 }
-        injuries.append(DiskInjury(fault: fault, path: path, bytes: bytes))
+        faultRecords.append(DiskFaultRecord(fault: fault, path: path, bytes: bytes))
     }
 
     // MARK: - Choosing faults
@@ -46,7 +46,7 @@ extension DiskCore {
         guard faults.kinds.contains(kind) else { return nil }
         let total = group.reduce(0) { $0 + faults[$1] }
         guard total > 0 else { return nil }
-        var drawn = Int(chance.next(below: 1_000_000))
+        var drawn = Int(faultRandom.next(below: 1_000_000))
         for fault in group {
             if drawn < faults[fault] { return fault }
             drawn -= faults[fault]
@@ -58,14 +58,14 @@ extension DiskCore {
     private func mayHappen(_ fault: DiskFault) -> Bool { faults[fault] > 0 || !oneShots.isEmpty }
 
     private mutating func oneShot(among group: [DiskFault], kind: FileKinds) -> DiskFault? {
-        for place in oneShots.indices {
-            let next = oneShots[place]
+        for index in oneShots.indices {
+            let next = oneShots[index]
             guard group.contains(next.fault), next.kinds.contains(kind) else { continue }
             if next.skipping > 0 {
-                oneShots[place].skipping -= 1
+                oneShots[index].skipping -= 1
                 continue
             }
-            oneShots.remove(at: place)
+            oneShots.remove(at: index)
             updateArmed()
             return next.fault
         }
@@ -75,10 +75,10 @@ extension DiskCore {
     // MARK: - Applying faults
 
     /// Returns a random number from 0 through `count`.
-    mutating func part(of count: Int) -> Int { Int(chance.next(below: UInt64(count + 1))) }
+    mutating func randomCount(of count: Int) -> Int { Int(faultRandom.next(below: UInt64(count + 1))) }
 
     /// Applies a fault, if one occurs, to a read of `count` bytes at `offset`.
-    mutating func troubleRead(
+    mutating func applyReadFault(
         _ number: Int, at offset: Int, count: Int, _ buffer: inout [UInt8]
     ) throws(DiskError) {
         let bytes = offset..<offset + count
@@ -88,66 +88,68 @@ extension DiskCore {
         }
         guard isArmed, count > 0 else { return }
         var group: [DiskFault] = [.readError, .flippedRead]
-        if mayHappen(.staleRead), state.files[number].hasOlder(bytes) { group.append(.staleRead) }
+        if mayHappen(.staleRead), state.files[number].hasStaleData(bytes) { group.append(.staleRead) }
         switch fault(among: group, kind: state.files[number].kind) {
         case .readError:
-            note(.readError, path, bytes)
+            record(.readError, path, bytes)
             throw DiskError(.read, path, code: DiskError.inputOutput)
         case .flippedRead:
-            let bit = Int(chance.next(below: UInt64(8 * count)))
+            let bit = Int(faultRandom.next(below: UInt64(8 * count)))
             buffer[bit / 8] ^= 1 << UInt8(bit % 8)
-            note(.flippedRead, path, offset + bit / 8..<offset + bit / 8 + 1)
+            record(.flippedRead, path, offset + bit / 8..<offset + bit / 8 + 1)
         case .staleRead:
-            state.files[number].showOlder(bytes, in: &buffer)
-            note(.staleRead, path, bytes)
+            state.files[number].readStale(bytes, in: &buffer)
+            record(.staleRead, path, bytes)
         default: break
         }
     }
 
     /// Returns the fault that hits a write of these bytes, if any.
-    mutating func troubleOfWrite(_ number: Int, _ bytes: Range<Int>) -> DiskFault? {
+    mutating func writeFault(_ number: Int, _ bytes: Range<Int>) -> DiskFault? {
         guard !bytes.isEmpty else { return nil }
         var group: [DiskFault] = [.writeError, .noSpace, .lostWrite]
-        if mayHappen(.misdirectedWrite), otherPlaces(number, bytes) > 0 { group.append(.misdirectedWrite) }
+        if mayHappen(.misdirectedWrite), misdirectionTargets(number, bytes) > 0 {
+            group.append(.misdirectedWrite)
+        }
         return fault(among: group, kind: state.files[number].kind)
     }
 
     /// Returns the number of other positions in the file on disk where a write of as many sectors could land.
-    private func otherPlaces(_ number: Int, _ bytes: Range<Int>) -> Int {
+    private func misdirectionTargets(_ number: Int, _ bytes: Range<Int>) -> Int {
         let first = bytes.lowerBound / SimulatedFile.sectorBytes
         let count = SimulatedFile.sectors(bytes.upperBound) - first
         let size = min(state.files[number].durableSize, state.files[number].bytes.count)
-        let places = SimulatedFile.sectors(size) - count + 1
-        return first < places ? places - 1 : places
+        let positions = SimulatedFile.sectors(size) - count + 1
+        return first < positions ? positions - 1 : positions
     }
 
     /// Makes bytes that were just written to the cache reach the disk at the wrong position, or not at all.
-    mutating func mislay(_ number: Int, _ bytes: Range<Int>, _ fault: DiskFault) {
+    mutating func loseOrMisdirect(_ number: Int, _ bytes: Range<Int>, _ fault: DiskFault) {
         let path = state.files[number].path
-        note(fault, path, bytes)
+        record(fault, path, bytes)
         guard fault == .misdirectedWrite else {
             state.files[number].lose(bytes)
             return
         }
         let sector = SimulatedFile.sectorBytes
         let first = bytes.lowerBound / sector
-        let others = otherPlaces(number, bytes)
+        let others = misdirectionTargets(number, bytes)
         guard others > 0 else { return state.files[number].lose(bytes) }
-        var target = Int(chance.next(below: UInt64(others)))
+        var target = Int(faultRandom.next(below: UInt64(others)))
         if target >= first { target += 1 }
         state.files[number].misdirect(bytes, to: target)
         let count = SimulatedFile.sectors(bytes.upperBound) - first
-        note(fault, path, target * sector..<(target + count) * sector, isCounted: false)
+        record(fault, path, target * sector..<(target + count) * sector, isCounted: false)
     }
 
     /// Applies a fault, if one occurs, to a sync, and throws if the fault is reported. Returns true if the
     /// sync appears to succeed but makes nothing durable.
-    mutating func troubleSync(_ number: Int) throws(DiskError) -> Bool {
+    mutating func applySyncFault(_ number: Int) throws(DiskError) -> Bool {
         var group: [DiskFault] = [.syncErrorKept, .syncErrorReverted, .syncNoSpace]
         if !state.files[number].saved.isEmpty { group.append(.syncErrorLater) }
         guard let fault = fault(among: group, kind: state.files[number].kind) else { return false }
         let path = state.files[number].path
-        note(fault, path)
+        record(fault, path)
         switch fault {
         case .syncErrorReverted:
             state.change(number) { $0.revertAll() }
@@ -156,7 +158,7 @@ extension DiskCore {
             state.files[number].hasLateError = true
             return true
         default:
-            state.files[number].flushSome(using: &chance, fails: true)
+            state.files[number].flushSome(using: &faultRandom, fails: true)
         }
         let code = fault == .syncNoSpace ? DiskError.noSpaceLeft : DiskError.inputOutput
         throw DiskError(.sync, path, code: code)
@@ -165,47 +167,51 @@ extension DiskCore {
     // MARK: - Bit rot
 
     /// Applies faults that damage data at rest.
-    mutating func age() {
+    mutating func decay() {
         for fault in [DiskFault.bitRot, .unreadableSector] {
             var kinds: FileKinds?
-            if let place = oneShots.firstIndex(where: { $0.fault == fault }) {
-                if oneShots[place].skipping > 0 {
-                    oneShots[place].skipping -= 1
+            if let index = oneShots.firstIndex(where: { $0.fault == fault }) {
+                if oneShots[index].skipping > 0 {
+                    oneShots[index].skipping -= 1
                 } else {
-                    kinds = oneShots.remove(at: place).kinds
+                    kinds = oneShots.remove(at: index).kinds
                     updateArmed()
                 }
             }
-            if kinds == nil, faults[fault] > 0, chance.next(below: 1_000_000) < UInt64(faults[fault]) {
+            if kinds == nil, faults[fault] > 0, faultRandom.next(below: 1_000_000) < UInt64(faults[fault]) {
                 kinds = faults.kinds
             }
             guard let kinds else { continue }
-            var random = chance.split()
-            if fault == .bitRot { rot(kinds, using: &random) } else { spoil(kinds, using: &random) }
+            var random = faultRandom.split()
+            if fault == .bitRot {
+                flipRandomBit(kinds, using: &random)
+            } else {
+                makeSectorUnreadable(kinds, using: &random)
+            }
         }
     }
 
     @discardableResult
-    mutating func rot(_ kinds: FileKinds, using random: inout SeededGenerator) -> Bool {
+    mutating func flipRandomBit(_ kinds: FileKinds, using random: inout SeededRandom) -> Bool {
         guard let (number, offset) = durableByte(kinds, using: &random) else { return false }
         state.files[number].flip(bit: Int(random.next(below: 8)), ofByte: offset)
-        note(.bitRot, state.files[number].path, offset..<offset + 1)
+        record(.bitRot, state.files[number].path, offset..<offset + 1)
         return true
     }
 
     @discardableResult
-    mutating func spoil(_ kinds: FileKinds, using random: inout SeededGenerator) -> Bool {
+    mutating func makeSectorUnreadable(_ kinds: FileKinds, using random: inout SeededRandom) -> Bool {
         guard let (number, offset) = durableByte(kinds, using: &random) else { return false }
         let sector = offset / SimulatedFile.sectorBytes
         state.files[number].makeUnreadable(sector)
         let start = sector * SimulatedFile.sectorBytes
-        note(.unreadableSector, state.files[number].path, start..<start + SimulatedFile.sectorBytes)
+        record(.unreadableSector, state.files[number].path, start..<start + SimulatedFile.sectorBytes)
         return true
     }
 
     /// Returns a durable byte, chosen uniformly at random.
     private func durableByte(
-        _ kinds: FileKinds, using random: inout SeededGenerator
+        _ kinds: FileKinds, using random: inout SeededRandom
     ) -> (number: Int, offset: Int)? {
         func weight(_ file: SimulatedFile) -> Int {
             file.isLinked && kinds.contains(file.kind) ? file.durableSize : 0

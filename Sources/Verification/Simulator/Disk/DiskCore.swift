@@ -22,78 +22,78 @@ struct DiskCore {
     var firstHandle: Int32 = 3
     var openFiles = 0
     var locks: [(file: Int32, handle: Int32)] = []
-    var deathAt = Int.max
+    var crashAtChange = Int.max
     var oneShots: [OneShot] = []
     /// Whether any fault can occur.
     var isArmed = false
     /// Whether data at rest can be damaged.
-    var isRotting = false
-    var injuries: [DiskInjury] = []
+    var isDecaying = false
+    var faultRecords: [DiskFaultRecord] = []
     /// The start of the last write to a log segment. `synced` is the start of the last such write that has
     /// been synced.
     var written: (file: Int, offset: Int)?
     var synced: (file: Int, offset: Int)?
     /// Decides how much an operation interrupted by a crash has done, and the order of directory listings.
-    var luck: SeededGenerator
+    var crashRandom: SeededRandom
     /// Decides which faults occur.
-    var chance: SeededGenerator
-    private var timing: SeededGenerator
+    var faultRandom: SeededRandom
+    private var latencyRandom: SeededRandom
     private(set) var consumed: Int64 = 0
 
     init(seed: UInt64) {
-        var random = SeededGenerator(seed: seed)
-        luck = random.split()
-        chance = random.split()
-        timing = random.split()
+        var random = SeededRandom(seed: seed)
+        crashRandom = random.split()
+        faultRandom = random.split()
+        latencyRandom = random.split()
     }
 
     var freeBytes: Int { max(0, capacity - state.used) }
 
-    mutating func makeFolders(_ path: String) {
+    mutating func createDirectories(_ path: String) {
         var path = DiskState.absolute(path)[...]
         while path.utf8.last == 47 { path.removeLast() }
-        guard !path.isEmpty, state.folder(path) == nil else { return }
-        if let slash = path.utf8.lastIndex(of: 47) { makeFolders(String(path[..<slash])) }
-        guard let place = state.place(of: String(path)) else { return }
-        state.makeFolder(place, isDurable: true)
+        guard !path.isEmpty, state.directory(path) == nil else { return }
+        if let slash = path.utf8.lastIndex(of: 47) { createDirectories(String(path[..<slash])) }
+        guard let location = state.location(of: String(path)) else { return }
+        state.createDirectory(location, isDurable: true)
     }
 
     /// Ends the process and invalidates its handles.
-    mutating func endLife() {
+    mutating func endProcess() {
         firstHandle += Int32(handles.count)
         handles.removeAll(keepingCapacity: true)
         openFiles = 0
         locks.removeAll()
         isDead = false
         (written, synced) = (nil, nil)
-        deathAt = .max
+        crashAtChange = .max
         consumed = 0
-        counters.deaths += 1
+        counters.crashes += 1
     }
 
     // MARK: - Time
 
-    mutating func takeConsumed() -> Instant.Span {
+    mutating func takeConsumed() -> Instant.TimeAmount {
         defer { consumed = 0 }
-        return Instant.Span(nanoseconds: consumed)
+        return Instant.TimeAmount(nanoseconds: consumed)
     }
 
-    mutating func spend(_ span: Instant.Span, bytes: Int = 0) {
-        let moving = (Int64(bytes) * latency.perMebibyte.nanoseconds) >> 20
-        consumed &+= (span.nanoseconds &+ moving) &* Int64(latency.factor)
+    mutating func spend(_ span: Instant.TimeAmount, bytes: Int = 0) {
+        let transferTime = (Int64(bytes) * latency.perMebibyte.nanoseconds) >> 20
+        consumed &+= (span.nanoseconds &+ transferTime) &* Int64(latency.factor)
     }
 
     mutating func spendSync(bytes: Int) {
         let half = latency.sync.nanoseconds / 2
         guard half > 0 else { return spend(.zero, bytes: bytes) }
-        let jitter = Int64(timing.next(below: UInt64(2 * half)))
-        spend(Instant.Span(nanoseconds: half + jitter), bytes: bytes)
+        let jitter = Int64(latencyRandom.next(below: UInt64(2 * half)))
+        spend(Instant.TimeAmount(nanoseconds: half + jitter), bytes: bytes)
     }
 
-    mutating func stallPerhaps() {
+    mutating func maybeStall() {
         guard latency.stallsPerMillion > 0 else { return }
-        guard timing.next(below: 1_000_000) < UInt64(latency.stallsPerMillion) else { return }
+        guard latencyRandom.next(below: 1_000_000) < UInt64(latency.stallsPerMillion) else { return }
         counters.stalls += 1
-        consumed &+= timing.next(in: latency.stall).nanoseconds
+        consumed &+= latencyRandom.next(in: latency.stall).nanoseconds
     }
 }

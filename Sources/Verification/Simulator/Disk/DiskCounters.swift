@@ -7,7 +7,7 @@ public struct DiskCounters: Sendable, Equatable {
     /// Calls that sync a file, including `settle`.
     public internal(set) var syncs = 0
     /// Calls that sync a directory.
-    public internal(set) var folderSyncs = 0
+    public internal(set) var directorySyncs = 0
     /// Calls that create or truncate a file, or create a directory.
     public internal(set) var creates = 0
     /// Calls that open or lock a file.
@@ -19,19 +19,19 @@ public struct DiskCounters: Sendable, Equatable {
     /// Calls that remove a file.
     public internal(set) var removes = 0
     /// Calls that list a directory or query a file's size.
-    public internal(set) var looks = 0
+    public internal(set) var metadataReads = 0
     /// Bytes read.
     public internal(set) var bytesRead = 0
     /// Bytes written.
     public internal(set) var bytesWritten = 0
     /// Calls that failed for lack of space.
-    public internal(set) var spaceRefusals = 0
+    public internal(set) var noSpaceErrors = 0
     /// Operations that stalled.
     public internal(set) var stalls = 0
     /// Process crashes during an operation.
-    public internal(set) var deathsInside = 0
+    public internal(set) var midOperationCrashes = 0
     /// All process crashes.
-    public internal(set) var deaths = 0
+    public internal(set) var crashes = 0
     /// Power failures.
     public internal(set) var powerFailures = 0
     /// The effects of power failures.

@@ -124,7 +124,7 @@ public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, C
 
 /// A record of a fault that occurred. It is used for the trace, and lets the engine know what the disk may
 /// have lost.
-public struct DiskInjury: Sendable, Equatable, CustomStringConvertible {
+public struct DiskFaultRecord: Sendable, Equatable, CustomStringConvertible {
     /// The fault that occurred.
     public let fault: DiskFault
     /// The affected file or directory.

@@ -6,12 +6,12 @@ import WAL
 
 struct DiskState: Sendable {
     /// The location of a directory entry.
-    struct Place {
-        var folder: Int
+    struct Location {
+        var directory: Int
         var name: String
     }
 
-    private(set) var folders = [SimulatedFolder(path: "")]
+    private(set) var directories = [SimulatedDirectory(path: "")]
     var files: [SimulatedFile] = []
     private var free: [NameTarget] = []
     /// The number of open handles of each file; zero for files past the end of the array.
@@ -25,10 +25,10 @@ struct DiskState: Sendable {
     // MARK: - Directory entries
 
     /// Returns the index of the directory at `path`.
-    func folder(_ path: Substring) -> Int? {
+    func directory(_ path: Substring) -> Int? {
         var path = path
         while path.utf8.last == 47 { path.removeLast() }
-        return folders.firstIndex { $0.isThere && $0.path == path }
+        return directories.firstIndex { $0.exists && $0.path == path }
     }
 
     /// Adds a leading slash if needed. All paths are relative to the root.
@@ -38,31 +38,39 @@ struct DiskState: Sendable {
     }
 
     /// Splits a path into directory and name. Returns nil if the directory does not exist.
-    func place(of path: String) -> Place? {
+    func location(of path: String) -> Location? {
         let path = Self.absolute(path)
-        guard let slash = path.utf8.lastIndex(of: 47), let folder = folder(path[..<slash]) else {
+        guard let slash = path.utf8.lastIndex(of: 47), let directory = directory(path[..<slash]) else {
             return nil
         }
-        return Place(folder: folder, name: String(path[path.utf8.index(after: slash)...]))
+        return Location(directory: directory, name: String(path[path.utf8.index(after: slash)...]))
     }
 
-    func target(_ place: Place) -> NameTarget? { folders[place.folder].names[place.name] }
+    func target(_ location: Location) -> NameTarget? { directories[location.directory].names[location.name] }
 
     /// Returns the file at `path`, as seen through the cache.
     func file(_ path: String) -> Int? {
-        guard let place = place(of: path), let target = target(place), target >= 0 else { return nil }
+        guard let location = location(of: path), let target = target(location), target >= 0 else {
+            return nil
+        }
         return Int(target)
     }
 
-    private func path(_ place: Place) -> String { folders[place.folder].path + "/" + place.name }
-
-    mutating func makeFolder(_ place: Place, isDurable: Bool = false) {
-        let change = NameChange.put(place.name, ~NameTarget(folders.count))
-        folders.append(SimulatedFolder(path: path(place)))
-        if isDurable { folders[place.folder].settle(change) } else { folders[place.folder].change(change) }
+    private func path(_ location: Location) -> String {
+        directories[location.directory].path + "/" + location.name
     }
 
-    mutating func makeFile(_ place: Place, _ bytes: [UInt8] = [], isDurable: Bool = false) -> Int {
+    mutating func createDirectory(_ location: Location, isDurable: Bool = false) {
+        let change = NameChange.put(location.name, ~NameTarget(directories.count))
+        directories.append(SimulatedDirectory(path: path(location)))
+        if isDurable {
+            directories[location.directory].applyDurably(change)
+        } else {
+            directories[location.directory].change(change)
+        }
+    }
+
+    mutating func createFile(_ location: Location, _ bytes: [UInt8] = [], isDurable: Bool = false) -> Int {
         let number: Int
         if let target = free.popLast() {
             number = Int(target)
@@ -72,22 +80,26 @@ struct DiskState: Sendable {
             files.append(SimulatedFile(bytes))
         }
         used += files[number].space
-        link(number, place, isDurable: isDurable)
+        link(number, location, isDurable: isDurable)
         return number
     }
 
     /// Gives a file a name, unlinking the file that had that name.
-    mutating func link(_ number: Int, _ place: Place, isDurable: Bool = false) {
-        if let replaced = target(place), replaced != NameTarget(number) { unlinked(Int(replaced)) }
-        let change = NameChange.put(place.name, NameTarget(number))
-        if isDurable { folders[place.folder].settle(change) } else { folders[place.folder].change(change) }
+    mutating func link(_ number: Int, _ location: Location, isDurable: Bool = false) {
+        if let replaced = target(location), replaced != NameTarget(number) { unlinked(Int(replaced)) }
+        let change = NameChange.put(location.name, NameTarget(number))
+        if isDurable {
+            directories[location.directory].applyDurably(change)
+        } else {
+            directories[location.directory].change(change)
+        }
         files[number].isLinked = true
-        files[number].path = path(place)
+        files[number].path = path(location)
         files[number].kind = FileKinds(path: files[number].path)
     }
 
-    mutating func unlink(_ number: Int, in folder: Int) {
-        folders[folder].change(.drop(NameTarget(number)))
+    mutating func unlink(_ number: Int, in directory: Int) {
+        directories[directory].change(.drop(NameTarget(number)))
         unlinked(number)
     }
 
@@ -97,14 +109,14 @@ struct DiskState: Sendable {
         if !isOpen(number) { used -= files[number].space }
     }
 
-    mutating func flushFolder(_ number: Int) {
-        folders[number].flush()
-        if unlinked > 0 { sweep() }
+    mutating func flushDirectory(_ number: Int) {
+        directories[number].flush()
+        if unlinked > 0 { freeUnreferencedFiles() }
     }
 
-    mutating func flushSomeOfFolder(_ number: Int, using random: inout SeededGenerator) {
-        let isFlushed = folders[number].pending.map { _ in random.next(below: 2) == 0 }
-        folders[number].flushSome(isFlushed)
+    mutating func partiallyFlushDirectory(_ number: Int, using random: inout SeededRandom) {
+        let isFlushed = directories[number].pending.map { _ in random.next(below: 2) == 0 }
+        directories[number].flushSome(isFlushed)
     }
 
     // MARK: - Files
@@ -128,15 +140,15 @@ struct DiskState: Sendable {
         opens[number] -= 1
         guard opens[number] == 0, !files[number].isLinked else { return }
         used -= files[number].space
-        sweep()
+        freeUnreferencedFiles()
     }
 
     /// Frees the files that have no directory entry and cannot regain one in a crash.
-    private mutating func sweep() {
+    private mutating func freeUnreferencedFiles() {
         var isNeeded = files.indices.map { files[$0].isLinked || isOpen($0) || files[$0].isFree }
-        for folder in folders {
-            for row in folder.durable.rows where row.target >= 0 { isNeeded[Int(row.target)] = true }
-            for change in folder.pending where change.target >= 0 { isNeeded[Int(change.target)] = true }
+        for directory in directories {
+            for row in directory.durable.entries where row.target >= 0 { isNeeded[Int(row.target)] = true }
+            for change in directory.pending where change.target >= 0 { isNeeded[Int(change.target)] = true }
         }
         for number in files.indices where !isNeeded[number] {
             release(number)
@@ -160,38 +172,40 @@ struct DiskState: Sendable {
         for number in wasOpen.indices where wasOpen[number] > 0 && !files[number].isLinked {
             used -= files[number].space
         }
-        sweep()
+        freeUnreferencedFiles()
     }
 
     /// Simulates a power failure. Afterwards the cache matches the disk.
-    mutating func loseUnsynced(_ fate: inout CrashFate) {
+    mutating func loseUnsynced(_ model: inout CrashModel) {
         opens = []
         // Touch only what must change, so that the rest stays shared with the disk that this is a copy of.
-        if unlinked > 0 || folders.contains(where: { !$0.pending.isEmpty }) { loseNames(&fate) }
-        for number in files.indices where files[number].isUnsettled || files[number].hasLateError {
-            change(number) { $0.crash(&fate) }
+        if unlinked > 0 || directories.contains(where: { !$0.pending.isEmpty }) { loseNames(&model) }
+        for number in files.indices where files[number].hasUnsyncedChanges || files[number].hasLateError {
+            change(number) { $0.crash(&model) }
         }
     }
 
-    private mutating func loseNames(_ fate: inout CrashFate) {
-        for number in folders.indices where !folders[number].pending.isEmpty { folders[number].crash(&fate) }
+    private mutating func loseNames(_ model: inout CrashModel) {
+        for number in directories.indices where !directories[number].pending.isEmpty {
+            directories[number].crash(&model)
+        }
         var isNamed = [Bool](repeating: false, count: files.count)
-        var isReached = [Bool](repeating: false, count: folders.count)
+        var isReached = [Bool](repeating: false, count: directories.count)
         isReached[0] = true
         // A directory always has a higher index than its parent.
-        for number in folders.indices where isReached[number] {
-            for row in folders[number].names.rows {
+        for number in directories.indices where isReached[number] {
+            for row in directories[number].names.entries {
                 if row.target < 0 {
                     isReached[Int(~row.target)] = true
                     continue
                 }
                 isNamed[Int(row.target)] = true
-                relink(Int(row.target), Place(folder: number, name: row.name))
+                relink(Int(row.target), Location(directory: number, name: row.name))
             }
         }
-        for number in folders.indices where !isReached[number] && folders[number].isThere {
-            folders[number] = SimulatedFolder(path: "")
-            folders[number].isThere = false
+        for number in directories.indices where !isReached[number] && directories[number].exists {
+            directories[number] = SimulatedDirectory(path: "")
+            directories[number].exists = false
         }
         used = 0
         for number in files.indices where !files[number].isFree {
@@ -200,8 +214,8 @@ struct DiskState: Sendable {
         unlinked = 0
     }
 
-    private mutating func relink(_ number: Int, _ place: Place) {
-        let path = path(place)
+    private mutating func relink(_ number: Int, _ location: Location) {
+        let path = path(location)
         guard !files[number].isLinked || files[number].path != path else { return }
         files[number].isLinked = true
         files[number].path = path
@@ -214,16 +228,16 @@ struct DiskState: Sendable {
     /// unsynced changes were lost. A directory has a trailing slash and no file.
     func paths(durable: Bool) -> [(path: String, file: Int?)] {
         var result: [(path: String, file: Int?)] = []
-        var isReached = [Bool](repeating: false, count: folders.count)
+        var isReached = [Bool](repeating: false, count: directories.count)
         isReached[0] = true
-        for number in folders.indices where isReached[number] {
-            result.append((folders[number].path + "/", nil))
-            let names = durable ? folders[number].durable : folders[number].names
-            for row in names.rows {
+        for number in directories.indices where isReached[number] {
+            result.append((directories[number].path + "/", nil))
+            let names = durable ? directories[number].durable : directories[number].names
+            for row in names.entries {
                 if row.target < 0 {
                     isReached[Int(~row.target)] = true
                 } else {
-                    result.append((folders[number].path + "/" + row.name, Int(row.target)))
+                    result.append((directories[number].path + "/" + row.name, Int(row.target)))
                 }
             }
         }
@@ -231,11 +245,11 @@ struct DiskState: Sendable {
     }
 
     /// Returns a file's contents on disk.
-    func platter(of number: Int) -> [UInt8] {
-        guard files[number].isUnsettled else { return files[number].bytes }
-        var platter = files[number]
-        platter.revertAll()
-        return platter.bytes
+    func durableBytes(of number: Int) -> [UInt8] {
+        guard files[number].hasUnsyncedChanges else { return files[number].bytes }
+        var durableBytes = files[number]
+        durableBytes.revertAll()
+        return durableBytes.bytes
     }
 
     /// Returns a digest of the durable files and their contents.
@@ -243,7 +257,7 @@ struct DiskState: Sendable {
         var digest: UInt64 = 0
         for (path, number) in paths(durable: true) {
             mix(Array(path.utf8), into: &digest)
-            if let number { mix(platter(of: number), into: &digest) }
+            if let number { mix(durableBytes(of: number), into: &digest) }
         }
         return digest
     }
@@ -257,14 +271,14 @@ private func mix(_ bytes: [UInt8], into digest: inout UInt64) {
     }
     add(UInt64(bytes.count))
     unsafe bytes.withUnsafeBytes { bytes in
-        var place = 0
-        while place + 8 <= bytes.count {
-            add(UInt64(littleEndian: unsafe bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self)))
-            place += 8
+        var offset = 0
+        while offset + 8 <= bytes.count {
+            add(UInt64(littleEndian: unsafe bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)))
+            offset += 8
         }
-        while place < bytes.count {
-            add(UInt64(unsafe bytes[place]))
-            place += 1
+        while offset < bytes.count {
+            add(UInt64(unsafe bytes[offset]))
+            offset += 1
         }
     }
 }

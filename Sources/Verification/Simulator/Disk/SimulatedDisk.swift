@@ -15,9 +15,9 @@ public final class SimulatedDisk {
     private var core: DiskCore
 
     /// Creates a disk that is empty except for these durable directories and their parents.
-    public init(seed: UInt64, folders: [String] = []) {
+    public init(seed: UInt64, directories: [String] = []) {
         core = DiskCore(seed: seed)
-        for folder in folders { core.makeFolders(folder) }
+        for directory in directories { core.createDirectories(directory) }
     }
 
     /// Creates a disk with the contents of an image.
@@ -66,8 +66,8 @@ public final class SimulatedDisk {
 
     /// Flips a random durable bit in a file of these kinds. Returns false if there is none.
     @discardableResult
-    public func rot(_ kinds: FileKinds = .all, using random: inout SeededGenerator) -> Bool {
-        core.rot(kinds, using: &random)
+    public func flipRandomBit(_ kinds: FileKinds = .all, using random: inout SeededRandom) -> Bool {
+        core.flipRandomBit(kinds, using: &random)
     }
 
     /// Flips a durable bit. Does nothing if the file or byte does not exist.
@@ -85,8 +85,8 @@ public final class SimulatedDisk {
 
     /// Makes a random durable sector in a file of these kinds unreadable. Returns false if there is none.
     @discardableResult
-    public func spoil(_ kinds: FileKinds = .all, using random: inout SeededGenerator) -> Bool {
-        core.spoil(kinds, using: &random)
+    public func makeSectorUnreadable(_ kinds: FileKinds = .all, using random: inout SeededRandom) -> Bool {
+        core.makeSectorUnreadable(kinds, using: &random)
     }
 
     // MARK: - Crashes
@@ -94,7 +94,7 @@ public final class SimulatedDisk {
     /// Crashes the process during a mutating operation, after `count` others have completed. An interrupted
     /// write has written a prefix, an interrupted sync has flushed some sectors, and any other operation has
     /// either full effect or none.
-    public func die(after count: Int) { core.deathAt = core.changes + count + 1 }
+    public func die(after count: Int) { core.crashAtChange = core.changes + count + 1 }
 
     /// Whether the process crashed during an operation. If so, every call throws ``crashed`` until
     /// ``crash(using:power:)`` is called.
@@ -105,13 +105,13 @@ public final class SimulatedDisk {
     ///
     /// With `power`, the power fails too, and the generator decides whether each unsynced change is kept,
     /// lost or (for sectors) garbled. Otherwise the cache is preserved.
-    public func crash(using random: inout SeededGenerator, power: Bool) {
-        core.endLife()
+    public func crash(using random: inout SeededRandom, power: Bool) {
+        core.endProcess()
         guard power else { return core.state.endProcess() }
         core.counters.powerFailures += 1
-        var fate = CrashFate(using: &random, garbling: core.garblesSectors)
-        core.state.loseUnsynced(&fate)
-        core.counters.losses += fate.losses
+        var model = CrashModel(using: &random, garbling: core.garblesSectors)
+        core.state.loseUnsynced(&model)
+        core.counters.losses += model.losses
     }
 
     /// Returns a copy of the disk after a power failure that loses all unsynced data. The copy has no faults,
@@ -119,25 +119,25 @@ public final class SimulatedDisk {
     public func fork() -> SimulatedDisk { SimulatedDisk(image: snapshot(), seed: 0) }
 
     /// Like ``fork()``, but the generator decides whether unsynced data is kept, lost or garbled.
-    public func fork(using random: inout SeededGenerator) -> SimulatedDisk {
-        var fate = CrashFate(using: &random, garbling: core.garblesSectors)
+    public func fork(using random: inout SeededRandom) -> SimulatedDisk {
+        var model = CrashModel(using: &random, garbling: core.garblesSectors)
         let other = SimulatedDisk(seed: random.next())
         other.core.state = core.state
-        other.core.state.loseUnsynced(&fate)
+        other.core.state.loseUnsynced(&model)
         return other
     }
 
     /// Returns an image of the data that is durable now.
     public func snapshot() -> DiskImage {
         var image = core.state
-        var fate = CrashFate.worst
-        image.loseUnsynced(&fate)
+        var model = CrashModel.loseAll
+        image.loseUnsynced(&model)
         return DiskImage(state: image)
     }
 
     /// Ends the process and replaces the disk's contents with an image.
     public func restore(_ image: DiskImage) {
-        core.endLife()
+        core.endProcess()
         core.state = image.state
     }
 
@@ -147,11 +147,11 @@ public final class SimulatedDisk {
     // MARK: - Inspection
 
     /// Returns and resets the total latency of the operations since the last call.
-    public func takeConsumed() -> Instant.Span { core.takeConsumed() }
+    public func takeConsumed() -> Instant.TimeAmount { core.takeConsumed() }
     /// Returns and clears the faults that occurred since the last call, oldest first.
-    public func takeInjuries() -> [DiskInjury] {
-        defer { core.injuries.removeAll() }
-        return core.injuries
+    public func takeFaultRecords() -> [DiskFaultRecord] {
+        defer { core.faultRecords.removeAll() }
+        return core.faultRecords
     }
     /// Operations and faults so far.
     public var counters: DiskCounters { core.counters }
@@ -165,8 +165,9 @@ public final class SimulatedDisk {
     /// The number of open handles.
     public var openFiles: Int { core.openFiles }
     /// Whether all sectors and directory entries are synced, so that a power failure would change nothing.
-    public var isSettled: Bool {
-        core.state.files.allSatisfy { !$0.isUnsettled } && core.state.folders.allSatisfy(\.pending.isEmpty)
+    public var isFullySynced: Bool {
+        core.state.files.allSatisfy { !$0.hasUnsyncedChanges }
+            && core.state.directories.allSatisfy(\.pending.isEmpty)
     }
     /// A digest of the durable files, their contents and the directories.
     public var durableDigest: UInt64 { core.state.durableDigest() }
@@ -180,13 +181,13 @@ public final class SimulatedDisk {
     public func durableContents(_ path: String) -> [UInt8]? {
         let path = DiskState.absolute(path)
         let found = core.state.paths(durable: true).first { $0.path == path }
-        return found?.file.map { core.state.platter(of: $0) }
+        return found?.file.map { core.state.durableBytes(of: $0) }
     }
 
     /// Returns everything that would remain if all unsynced data were lost now, sorted by path. Directories
     /// have a trailing slash and no bytes.
     public func durableTree() -> [(path: String, bytes: [UInt8]?)] {
-        core.state.paths(durable: true).map { ($0.path, $0.file.map { core.state.platter(of: $0) }) }
+        core.state.paths(durable: true).map { ($0.path, $0.file.map { core.state.durableBytes(of: $0) }) }
     }
 
     /// Returns the sorted paths of the files with this suffix.
@@ -197,13 +198,13 @@ public final class SimulatedDisk {
     /// Durably creates or overwrites a file, creating directories as needed.
     public func put(_ path: String, _ bytes: [UInt8]) {
         let path = DiskState.absolute(path)
-        if let slash = path.utf8.lastIndex(of: 47) { core.makeFolders(String(path[..<slash])) }
-        guard let place = core.state.place(of: path) else { return }
+        if let slash = path.utf8.lastIndex(of: 47) { core.createDirectories(String(path[..<slash])) }
+        guard let location = core.state.location(of: path) else { return }
         if let number = core.state.file(path) {
             core.state.change(number) { $0.replace(by: bytes) }
-            core.state.link(number, place, isDurable: true)
+            core.state.link(number, location, isDurable: true)
         } else {
-            _ = core.state.makeFile(place, bytes, isDurable: true)
+            _ = core.state.createFile(location, bytes, isDurable: true)
         }
     }
 }
@@ -247,7 +248,7 @@ extension SimulatedDisk: Disk {
     /// Makes a file's contents and size durable.
     public func sync(_ file: DiskFile) throws(DiskError) { try core.sync(file) }
     /// Syncs a file, and reloads from disk the cached sectors that are wrongly marked clean.
-    public func settle(_ file: DiskFile) throws(DiskError) { try core.settle(file) }
+    public func syncAndDropCache(_ file: DiskFile) throws(DiskError) { try core.settle(file) }
     /// Makes a directory's changes durable.
     public func syncDirectory(_ path: String) throws(DiskError) { try core.syncDirectory(path) }
     /// Renames a file within its directory.

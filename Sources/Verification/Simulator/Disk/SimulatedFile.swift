@@ -10,21 +10,21 @@ struct SimulatedFile: Sendable {
     static let blockBytes = 4096
 
     /// The on-disk contents of a sector: `count` bytes from `start` in a separate array, followed by zeros.
-    struct Saved: Sendable {
+    struct SavedSector: Sendable {
         var sector: Int32
         var start: Int32
         var count: Int32
     }
 
     /// The state of a sector.
-    struct Mark: OptionSet, Sendable {
+    struct SectorFlags: OptionSet, Sendable {
         let rawValue: UInt8
         /// The disk differs from the cache, and a ``SavedSector`` holds the on-disk contents.
-        static let differs = Mark(rawValue: 1)
+        static let differs = SectorFlags(rawValue: 1)
         /// The sector was written since the last sync.
-        static let written = Mark(rawValue: 2)
+        static let written = SectorFlags(rawValue: 2)
         /// The cache treats the sector as clean, so no sync will write it. Only set together with `differs`.
-        static let detached = Mark(rawValue: 4)
+        static let detached = SectorFlags(rawValue: 4)
     }
 
     /// The cached contents.
@@ -34,12 +34,12 @@ struct SimulatedFile: Sendable {
     /// The smallest size since the last sync.
     private var lowestSize = 0
     /// The flags of each sector that exists in the cache or on disk.
-    private var marks: [Mark] = []
+    private var flags: [SectorFlags] = []
     /// One entry for each sector that differs.
-    private(set) var saved: [Saved] = []
+    private(set) var saved: [SavedSector] = []
     private var savedBytes: [UInt8] = []
     /// The sectors that the last sync overwrote.
-    private var older: [Saved] = []
+    private var older: [SavedSector] = []
     private var olderBytes: [UInt8] = []
     /// Whether any sector is detached.
     private(set) var hasDetached = false
@@ -61,7 +61,7 @@ struct SimulatedFile: Sendable {
         self.bytes = bytes
         durableSize = bytes.count
         lowestSize = bytes.count
-        marks = [Mark](repeating: [], count: Self.sectors(bytes.count))
+        flags = [SectorFlags](repeating: [], count: Self.sectors(bytes.count))
     }
 
     static func sectors(_ count: Int) -> Int { (count + sectorBytes - 1) / sectorBytes }
@@ -74,7 +74,7 @@ struct SimulatedFile: Sendable {
 
     /// Whether a power failure could change the file.
     @inline(__always)
-    var isUnsettled: Bool { !saved.isEmpty || durableSize != bytes.count }
+    var hasUnsyncedChanges: Bool { !saved.isEmpty || durableSize != bytes.count }
 
     // MARK: - Reading and writing
 
@@ -101,7 +101,7 @@ struct SimulatedFile: Sendable {
     mutating func extend(to count: Int) {
         guard bytes.count < count else { return }
         bytes.append(contentsOf: repeatElement(0, count: count - bytes.count))
-        widenMarks(Self.sectors(count))
+        growFlags(Self.sectors(count))
     }
 
     mutating func truncate() {
@@ -111,28 +111,28 @@ struct SimulatedFile: Sendable {
         lowestSize = 0
     }
 
-    private mutating func widenMarks(_ count: Int) {
-        if marks.count < count { marks.append(contentsOf: repeatElement([], count: count - marks.count)) }
+    private mutating func growFlags(_ count: Int) {
+        if flags.count < count { flags.append(contentsOf: repeatElement([], count: count - flags.count)) }
     }
 
     private mutating func mark(_ first: Int, through last: Int) {
-        widenMarks(last + 1)
+        growFlags(last + 1)
         save(first, through: last, marking: .written)
         if !unreadable.isEmpty { unreadable.removeAll { (first...last).contains(Int($0)) } }
     }
 
     /// Saves the on-disk contents of these sectors, unless already saved, and sets their flags.
-    private mutating func save(_ first: Int, through last: Int, marking mark: Mark) {
+    private mutating func save(_ first: Int, through last: Int, marking mark: SectorFlags) {
         var sector = first
         while sector <= last {
-            if marks[sector].contains(.differs) {
-                marks[sector] = mark.union(.differs)
+            if flags[sector].contains(.differs) {
+                flags[sector] = mark.union(.differs)
                 sector += 1
                 continue
             }
             var end = sector
-            while end <= last && !marks[end].contains(.differs) {
-                marks[end] = mark.union(.differs)
+            while end <= last && !flags[end].contains(.differs) {
+                flags[end] = mark.union(.differs)
                 end += 1
             }
             let from = sector * Self.sectorBytes
@@ -141,7 +141,7 @@ struct SimulatedFile: Sendable {
             if upTo > from { savedBytes.append(contentsOf: bytes[from..<upTo]) }
             while sector < end {
                 let count = max(0, min(Self.sectorBytes, upTo - sector * Self.sectorBytes))
-                saved.append(Saved(sector: Int32(sector), start: Int32(start), count: Int32(count)))
+                saved.append(SavedSector(sector: Int32(sector), start: Int32(start), count: Int32(count)))
                 start += count
                 sector += 1
             }
@@ -155,10 +155,10 @@ struct SimulatedFile: Sendable {
         if hasDetached {
             keepSaved { _, mark in mark.contains(.detached) }
         } else {
-            for entry in saved { marks[Int(entry.sector)] = [] }
+            for entry in saved { flags[Int(entry.sector)] = [] }
             swap(&saved, &older)
             swap(&savedBytes, &olderBytes)
-            forgetSaved()
+            discardSaved()
         }
         durableSize = bytes.count
         lowestSize = bytes.count
@@ -166,15 +166,15 @@ struct SimulatedFile: Sendable {
 
     /// Makes a random subset of the written sectors durable, and possibly the size. With `fails`, at least
     /// one sector is not flushed, and the cache marks those that were not as clean.
-    mutating func flushSome(using random: inout SeededGenerator, fails: Bool) {
-        let written = saved.count { marks[Int($0.sector)] == [.differs, .written] }
+    mutating func flushSome(using random: inout SeededRandom, fails: Bool) {
+        let written = saved.count { flags[Int($0.sector)] == [.differs, .written] }
         guard written > 0 || durableSize != bytes.count else { return }
-        let spared = fails && written > 0 ? Int(random.next(below: UInt64(written))) : -1
+        let forcedLoss = fails && written > 0 ? Int(random.next(below: UInt64(written))) : -1
         var number = -1
         keepSaved { _, mark in
             guard mark == [.differs, .written] else { return true }
             number += 1
-            return number == spared || random.next(below: 2) == 0
+            return number == forcedLoss || random.next(below: 2) == 0
         }
         if fails { detachWritten() }
         if random.next(below: 2) == 0 && lowestSize == min(durableSize, bytes.count) {
@@ -192,23 +192,23 @@ struct SimulatedFile: Sendable {
     }
 
     private mutating func detachWritten() {
-        for entry in saved where marks[Int(entry.sector)] == [.differs, .written] {
-            marks[Int(entry.sector)] = [.differs, .detached]
+        for entry in saved where flags[Int(entry.sector)] == [.differs, .written] {
+            flags[Int(entry.sector)] = [.differs, .detached]
             hasDetached = true
         }
     }
 
     /// Discards the saved contents of the sectors for which `isKept` is false, which makes them durable.
-    private mutating func keepSaved(_ isKept: (Saved, Mark) -> Bool) {
-        var kept: [Saved] = []
+    private mutating func keepSaved(_ isKept: (SavedSector, SectorFlags) -> Bool) {
+        var kept: [SavedSector] = []
         hasDetached = false
         for entry in saved {
-            let mark = marks[Int(entry.sector)]
+            let mark = flags[Int(entry.sector)]
             if isKept(entry, mark) {
                 kept.append(entry)
                 if mark.contains(.detached) { hasDetached = true }
             } else {
-                marks[Int(entry.sector)] = []
+                flags[Int(entry.sector)] = []
             }
         }
         saved = kept
@@ -219,14 +219,14 @@ struct SimulatedFile: Sendable {
     private mutating func compactSaved() {
         let all = savedBytes
         savedBytes.removeAll(keepingCapacity: true)
-        for place in saved.indices {
-            let (start, count) = (Int(saved[place].start), Int(saved[place].count))
-            saved[place].start = Int32(savedBytes.count)
+        for index in saved.indices {
+            let (start, count) = (Int(saved[index].start), Int(saved[index].count))
+            saved[index].start = Int32(savedBytes.count)
             savedBytes += all[start..<start + count]
         }
     }
 
-    private mutating func forgetSaved() {
+    private mutating func discardSaved() {
         saved.removeAll(keepingCapacity: true)
         savedBytes.removeAll(keepingCapacity: true)
     }
@@ -234,7 +234,7 @@ struct SimulatedFile: Sendable {
     /// Reloads the detached sectors from disk.
     mutating func dropClean() {
         guard hasDetached else { return }
-        for entry in saved where marks[Int(entry.sector)].contains(.detached) { revert(entry) }
+        for entry in saved where flags[Int(entry.sector)].contains(.detached) { revert(entry) }
         keepSaved { _, mark in !mark.contains(.detached) }
     }
 
@@ -248,26 +248,26 @@ struct SimulatedFile: Sendable {
     }
 
     /// Simulates a power failure.
-    mutating func crash(_ fate: inout CrashFate) {
+    mutating func crash(_ model: inout CrashModel) {
         hasLateError = false
-        guard isUnsettled else { return }
+        guard hasUnsyncedChanges else { return }
         if durableSize != bytes.count || lowestSize != bytes.count {
-            resize(to: fate.size(durable: durableSize, cached: bytes.count, lowest: lowestSize))
+            resize(to: model.size(durable: durableSize, cached: bytes.count, lowest: lowestSize))
         }
         for entry in saved where Int(entry.sector) * Self.sectorBytes < bytes.count {
-            guard marks[Int(entry.sector)].contains(.written) else {
+            guard flags[Int(entry.sector)].contains(.written) else {
                 revert(entry)
                 continue
             }
-            switch fate.sector() {
+            switch model.nextSectorOutcome() {
             case .kept: break
             case .lost: revert(entry)
             case .garbled:
-                let place = range(of: entry)
-                let new = Array(bytes[place])
+                let span = range(of: entry)
+                let new = Array(bytes[span])
                 revert(entry)
-                let rubbish = fate.garbled(old: Array(bytes[place]), new: new)
-                copyBytes(rubbish, from: 0, count: rubbish.count, to: &bytes, at: place.lowerBound)
+                let garbage = model.garbled(old: Array(bytes[span]), new: new)
+                copyBytes(garbage, from: 0, count: garbage.count, to: &bytes, at: span.lowerBound)
             }
         }
         settle()
@@ -275,11 +275,11 @@ struct SimulatedFile: Sendable {
 
     /// Makes the cached contents the durable contents.
     private mutating func settle() {
-        forgetSaved()
+        discardSaved()
         older.removeAll()
         olderBytes.removeAll()
         hasDetached = false
-        marks = [Mark](repeating: [], count: Self.sectors(bytes.count))
+        flags = [SectorFlags](repeating: [], count: Self.sectors(bytes.count))
         durableSize = bytes.count
         lowestSize = bytes.count
     }
@@ -290,16 +290,16 @@ struct SimulatedFile: Sendable {
     }
 
     /// Returns the range of cached bytes in an entry's sector.
-    private func range(of entry: Saved) -> Range<Int> {
+    private func range(of entry: SavedSector) -> Range<Int> {
         let start = min(Int(entry.sector) * Self.sectorBytes, bytes.count)
         return start..<min(start + Self.sectorBytes, bytes.count)
     }
 
-    private mutating func revert(_ entry: Saved) {
-        let place = range(of: entry)
-        let count = min(Int(entry.count), place.count)
-        copyBytes(savedBytes, from: Int(entry.start), count: count, to: &bytes, at: place.lowerBound)
-        for rest in place.lowerBound + count..<max(place.upperBound, place.lowerBound + count) {
+    private mutating func revert(_ entry: SavedSector) {
+        let span = range(of: entry)
+        let count = min(Int(entry.count), span.count)
+        copyBytes(savedBytes, from: Int(entry.start), count: count, to: &bytes, at: span.lowerBound)
+        for rest in span.lowerBound + count..<max(span.upperBound, span.lowerBound + count) {
             bytes[rest] = 0
         }
     }
@@ -308,7 +308,7 @@ struct SimulatedFile: Sendable {
 
     /// Makes a write to this range never reach the disk.
     mutating func lose(_ written: Range<Int>) {
-        for sector in sectors(of: written) { marks[sector] = [.differs, .detached] }
+        for sector in sectors(of: written) { flags[sector] = [.differs, .detached] }
         hasDetached = true
     }
 
@@ -319,20 +319,20 @@ struct SimulatedFile: Sendable {
         for (number, sector) in sectors.enumerated() {
             let from = sector * Self.sectorBytes
             let content = Array(bytes[from..<min(from + Self.sectorBytes, bytes.count)])
-            replacePlatter(of: start + number, by: content)
+            replaceOnDisk(of: start + number, by: content)
         }
     }
 
-    private mutating func replacePlatter(of sector: Int, by content: [UInt8]) {
-        let entry = Saved(
+    private mutating func replaceOnDisk(of sector: Int, by content: [UInt8]) {
+        let entry = SavedSector(
             sector: Int32(sector), start: Int32(savedBytes.count), count: Int32(content.count))
         savedBytes += content
-        if marks[sector].contains(.differs) {
-            guard let place = saved.firstIndex(where: { $0.sector == entry.sector }) else { return }
-            saved[place] = entry
+        if flags[sector].contains(.differs) {
+            guard let index = saved.firstIndex(where: { $0.sector == entry.sector }) else { return }
+            saved[index] = entry
         } else {
             saved.append(entry)
-            marks[sector] = [.differs, .detached]
+            flags[sector] = [.differs, .detached]
             hasDetached = true
         }
     }
@@ -340,13 +340,13 @@ struct SimulatedFile: Sendable {
     /// Flips a bit on disk.
     mutating func flip(bit: Int, ofByte offset: Int) {
         let sector = offset / Self.sectorBytes
-        guard marks[sector].contains(.differs) else {
+        guard flags[sector].contains(.differs) else {
             bytes[offset] ^= 1 << UInt8(bit)
             return
         }
         guard let entry = saved.first(where: { $0.sector == Int32(sector) }) else { return }
-        let place = offset - sector * Self.sectorBytes
-        if place < Int(entry.count) { savedBytes[Int(entry.start) + place] ^= 1 << UInt8(bit) }
+        let sectorOffset = offset - sector * Self.sectorBytes
+        if sectorOffset < Int(entry.count) { savedBytes[Int(entry.start) + sectorOffset] ^= 1 << UInt8(bit) }
     }
 
     /// Durably replaces the contents.
@@ -375,43 +375,43 @@ struct SimulatedFile: Sendable {
 
     /// Returns whether older contents are known for a sector in the range: those from before the last sync,
     /// or those on disk if it was written since.
-    func hasOlder(_ range: Range<Int>) -> Bool {
+    func hasStaleData(_ range: Range<Int>) -> Bool {
         let sectors = sectors(of: range)
         return saved.contains { sectors.contains(Int($0.sector)) }
-            || older.contains { isShown($0) && sectors.contains(Int($0.sector)) }
+            || older.contains { isVisible($0) && sectors.contains(Int($0.sector)) }
     }
 
     /// Overlays those older contents on `buffer`, which holds the bytes of `range`.
-    func showOlder(_ range: Range<Int>, in buffer: inout [UInt8]) {
-        for entry in older where isShown(entry) { overlay(entry, of: olderBytes, on: range, in: &buffer) }
+    func readStale(_ range: Range<Int>, in buffer: inout [UInt8]) {
+        for entry in older where isVisible(entry) { overlay(entry, of: olderBytes, on: range, in: &buffer) }
         for entry in saved { overlay(entry, of: savedBytes, on: range, in: &buffer) }
     }
 
-    private func isShown(_ old: Saved) -> Bool { !marks[Int(old.sector)].contains(.differs) }
+    private func isVisible(_ old: SavedSector) -> Bool { !flags[Int(old.sector)].contains(.differs) }
 
     private func overlay(
-        _ entry: Saved, of source: [UInt8], on range: Range<Int>, in buffer: inout [UInt8]
+        _ entry: SavedSector, of source: [UInt8], on range: Range<Int>, in buffer: inout [UInt8]
     ) {
         let start = Int(entry.sector) * Self.sectorBytes
         let from = max(start, range.lowerBound)
         let upTo = min(start + Self.sectorBytes, range.upperBound)
         guard from < upTo else { return }
-        for place in from..<upTo {
-            let byte = place - start < Int(entry.count) ? source[Int(entry.start) + place - start] : 0
-            buffer[place - range.lowerBound] = byte
+        for offset in from..<upTo {
+            let byte = offset - start < Int(entry.count) ? source[Int(entry.start) + offset - start] : 0
+            buffer[offset - range.lowerBound] = byte
         }
     }
 }
 
 /// Copies `count` bytes from `source` at `start` to `target` at `offset`.
-func copyBytes(_ source: [UInt8], from start: Int, count: Int, to target: inout [UInt8], at place: Int) {
+func copyBytes(_ source: [UInt8], from start: Int, count: Int, to target: inout [UInt8], at offset: Int) {
     precondition(
-        start >= 0 && place >= 0 && count >= 0 && count <= source.count - start
-            && count <= target.count - place)
+        start >= 0 && offset >= 0 && count >= 0 && count <= source.count - start
+            && count <= target.count - offset)
     unsafe source.withUnsafeBytes { source in
         unsafe target.withUnsafeMutableBytes { target in
             let from = unsafe UnsafeRawBufferPointer(rebasing: source[start..<start + count])
-            unsafe UnsafeMutableRawBufferPointer(rebasing: target[place..<place + count]).copyMemory(
+            unsafe UnsafeMutableRawBufferPointer(rebasing: target[offset..<offset + count]).copyMemory(
                 from: from)
         }
     }

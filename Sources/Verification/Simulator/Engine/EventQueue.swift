@@ -2,51 +2,51 @@ import Primitives
 
 /// An event scheduled at a point in virtual time. It is small and holds no references, because every step of
 /// a run goes through the queue.
-enum Due: Sendable {
+enum ScheduledEvent: Sendable {
     /// A node's event loop wakes up, at its deadline or when it is no longer busy.
-    case wake(node: Int32, life: Int32)
+    case wake(node: Int32, incarnation: Int32)
     /// A log thread executes the commands that it has dequeued.
-    case log(node: Int32, life: Int32)
+    case log(node: Int32, incarnation: Int32)
     /// The disk has completed the log commands.
-    case logDone(node: Int32, life: Int32)
+    case logDone(node: Int32, incarnation: Int32)
     /// A log thread wakes up for background work.
-    case logWake(node: Int32, life: Int32)
+    case logWake(node: Int32, incarnation: Int32)
     /// A checkpoint thread executes the commands that it has dequeued.
-    case checkpoint(node: Int32, life: Int32)
+    case checkpoint(node: Int32, incarnation: Int32)
     /// The disk has completed the checkpoint commands.
-    case checkpointDone(node: Int32, life: Int32)
+    case checkpointDone(node: Int32, incarnation: Int32)
     /// A checkpoint thread wakes up for background work.
-    case checkpointWake(node: Int32, life: Int32)
+    case checkpointWake(node: Int32, incarnation: Int32)
     /// A process starts.
-    case start(node: Int32, life: Int32)
+    case start(node: Int32, incarnation: Int32)
     /// A process has recovered its state from disk.
-    case started(node: Int32, life: Int32)
+    case started(node: Int32, incarnation: Int32)
     /// A paused process resumes.
-    case resume(node: Int32, life: Int32)
+    case resume(node: Int32, incarnation: Int32)
 
     /// A peer request arrives; `copy` is 1 for a duplicate.
     case request(post: Int32, generation: Int32, copy: Int32)
     /// The response to a peer request arrives.
-    case answer(post: Int32, generation: Int32)
+    case response(post: Int32, generation: Int32)
     /// The sender detects that its connection broke.
     case broken(post: Int32, generation: Int32)
     /// The receiver detects that the connection closed.
-    case gone(post: Int32, generation: Int32, copy: Int32)
+    case connectionClosed(post: Int32, generation: Int32, copy: Int32)
     /// The oldest requests on a link may have timed out.
     case sweep(link: Int32)
     /// A node detects that a peer's connections have closed.
-    case disconnected(node: Int32, life: Int32, peer: Int32)
+    case disconnected(node: Int32, incarnation: Int32, peer: Int32)
     /// A request for a snapshot chunk arrives.
-    case ask(fetch: Int32, generation: Int32)
+    case chunkRequest(fetch: Int32, generation: Int32)
     /// A snapshot chunk arrives.
-    case part(fetch: Int32, generation: Int32)
+    case chunk(fetch: Int32, generation: Int32)
     /// A fetch has failed or timed out; `attempt` identifies stale failures.
     case fetchFailed(fetch: Int32, generation: Int32, attempt: Int32)
 
     /// The peer state request of a node that has just started arrives.
-    case question(Int32)
+    case peerStateRequest(Int32)
     /// The reply to a peer state request arrives, or the request fails.
-    case testimony(question: Int32)
+    case peerStateReply(peerStateRequest: Int32)
 
     /// A client's think time is over.
     case client(Int32)
@@ -66,25 +66,25 @@ enum Due: Sendable {
     /// The safety phase is over.
     case heal
     /// The operator requests a membership change.
-    case members(Int32)
+    case membershipChange(Int32)
     /// A machine requests to join the cluster.
-    case joins(Int32)
+    case joinRequest(Int32)
     /// A joining node fetches a backup of the cluster's state.
-    case fetches(node: Int32, life: Int32)
+    case fetchBackup(node: Int32, incarnation: Int32)
     /// A node is notified that it was removed from the cluster.
-    case goodbye(from: Int32, to: Int32)
+    case removalNotice(from: Int32, to: Int32)
     /// A removed node's machine is shut down permanently.
-    case goes(node: Int32)
+    case decommission(node: Int32)
     /// The periodic check of the cluster's progress.
-    case look
+    case checkProgress
 }
 
 /// A priority queue of events, ordered by time. Events with the same time are in insertion order.
-struct EventQueue<Due> {
+struct EventQueue<Event> {
     private struct Entry {
         var time: Int64
         var order: UInt64
-        var due: Due
+        var event: Event
 
         func precedes(_ other: Entry) -> Bool {
             time != other.time ? time < other.time : order < other.order
@@ -98,36 +98,36 @@ struct EventQueue<Due> {
     var count: Int { heap.count }
     var nextTime: Int64? { heap.first?.time }
 
-    mutating func add(_ due: Due, at time: Int64) {
+    mutating func add(_ event: Event, at time: Int64) {
         lastOrder += 1
-        let entry = Entry(time: time, order: lastOrder, due: due)
-        var place = heap.count
+        let entry = Entry(time: time, order: lastOrder, event: event)
+        var index = heap.count
         heap.append(entry)
-        while place > 0 {
-            let parent = (place - 1) >> 2
+        while index > 0 {
+            let parent = (index - 1) >> 2
             guard entry.precedes(heap[parent]) else { break }
-            heap[place] = heap[parent]
-            place = parent
+            heap[index] = heap[parent]
+            index = parent
         }
-        heap[place] = entry
+        heap[index] = entry
     }
 
-    mutating func take() -> (time: Int64, due: Due)? {
+    mutating func popFirst() -> (time: Int64, due: Event)? {
         guard let first = heap.first, let last = heap.popLast() else { return nil }
         let count = heap.count
-        guard count > 0 else { return (first.time, first.due) }
-        var place = 0
+        guard count > 0 else { return (first.time, first.event) }
+        var index = 0
         while true {
-            let child = place << 2 + 1
+            let child = index << 2 + 1
             guard child < count else { break }
-            var least = child
+            var smallest = child
             for other in child + 1..<max(child + 1, min(child + 4, count))
-            where heap[other].precedes(heap[least]) { least = other }
-            guard heap[least].precedes(last) else { break }
-            heap[place] = heap[least]
-            place = least
+            where heap[other].precedes(heap[smallest]) { smallest = other }
+            guard heap[smallest].precedes(last) else { break }
+            heap[index] = heap[smallest]
+            index = smallest
         }
-        heap[place] = last
-        return (first.time, first.due)
+        heap[index] = last
+        return (first.time, first.event)
     }
 }

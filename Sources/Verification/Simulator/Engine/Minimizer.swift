@@ -6,7 +6,7 @@ public struct Minimizer {
     /// The smallest reduction found.
     public private(set) var best: Reduction
     /// The number of runs tried.
-    public private(set) var tries = 0
+    public private(set) var attemptCount = 0
 
     private let plan: Plan
     private let limit: Int
@@ -34,7 +34,7 @@ public struct Minimizer {
     public mutating func run(failedAt: Instant) {
         shorten(to: failedAt)
         var before: Reduction?
-        while before != best, tries < limit {
+        while before != best, attemptCount < limit {
             before = best
             removeFaults()
             removeClients()
@@ -44,9 +44,9 @@ public struct Minimizer {
 
     /// Returns whether the plan still violates the same invariant with this reduction, and if so keeps it as
     /// the best.
-    private mutating func helps(_ reduction: Reduction) -> Bool {
-        guard reduction != best, tries < limit else { return false }
-        tries += 1
+    private mutating func tryReduction(_ reduction: Reduction) -> Bool {
+        guard reduction != best, attemptCount < limit else { return false }
+        attemptCount += 1
         guard let found = attempt(reduction), found.invariant == invariant else { return false }
         best = reduction
         return true
@@ -58,20 +58,20 @@ public struct Minimizer {
         var reduction = best
         // Run until just after the time of the failure.
         reduction.safety = .milliseconds(Int(failedAt.nanoseconds / 1_000_000) + 1)
-        _ = helps(reduction)
+        _ = tryReduction(reduction)
     }
 
     /// Removes faults: large groups first, then smaller ones, then single faults.
     private mutating func removeFaults() {
-        var left = plan.faults.map(\.number).filter { !best.faults.contains($0) }
-        var size = max(1, left.count)
-        while size > 0, tries < limit {
-            var place = 0
-            while place < left.count, tries < limit {
+        var remaining = plan.faults.map(\.number).filter { !best.faults.contains($0) }
+        var size = max(1, remaining.count)
+        while size > 0, attemptCount < limit {
+            var index = 0
+            while index < remaining.count, attemptCount < limit {
                 var reduction = best
-                let group = left[place..<min(place + size, left.count)]
+                let group = remaining[index..<min(index + size, remaining.count)]
                 reduction.faults = (best.faults + group).sorted()
-                if helps(reduction) { left.removeSubrange(group.indices) } else { place += size }
+                if tryReduction(reduction) { remaining.removeSubrange(group.indices) } else { index += size }
             }
             size /= 2
         }
@@ -81,20 +81,20 @@ public struct Minimizer {
         for client in plan.clients.map(\.number) where !best.clients.contains(client) {
             var reduction = best
             reduction.clients = (best.clients + [client]).sorted()
-            _ = helps(reduction)
+            _ = tryReduction(reduction)
         }
     }
 
     private mutating func resetKnobs() {
         for group in Knobs.Group.allCases where !best.knobs.contains(group) {
-            guard plan.knobs.notes.contains(where: { $0.group == group }) else { continue }
+            guard plan.knobs.overrides.contains(where: { $0.group == group }) else { continue }
             var reduction = best
             reduction.knobs.append(group)
-            _ = helps(reduction)
+            _ = tryReduction(reduction)
         }
         guard !best.plainNetwork else { return }
         var reduction = best
         reduction.plainNetwork = true
-        _ = helps(reduction)
+        _ = tryReduction(reduction)
     }
 }

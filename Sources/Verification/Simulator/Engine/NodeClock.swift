@@ -6,46 +6,46 @@ struct NodeClock: Sendable {
     /// The true time and the local time when the current rate took effect.
     private var base: (true: Int64, own: Int64)
     /// How fast the clock runs, in parts per million.
-    private(set) var millionths: Int
+    private(set) var driftPPM: Int
     /// The wall-clock time since 1970 minus the monotonic time, in milliseconds.
     private(set) var wallOffset: Int64
 
     /// 2026-11-01T00:00:00Z.
     private static let epoch: Int64 = 1_793_491_200_000
 
-    init(origin: Int64, millionths: Int, wallOffset: Int) {
+    init(origin: Int64, driftPPM: Int, wallOffset: Int) {
         base = (0, origin)
-        self.millionths = millionths
+        self.driftPPM = driftPPM
         self.wallOffset = Self.epoch + Int64(wallOffset) - origin / 1_000_000
     }
 
-    func own(_ time: Int64) -> Int64 {
-        let passed = time - base.true
-        guard millionths != 0 else { return base.own + passed }
-        return base.own + passed + Int64(Int128(passed) * Int128(millionths) / 1_000_000)
+    func localTime(_ time: Int64) -> Int64 {
+        let elapsed = time - base.true
+        guard driftPPM != 0 else { return base.own + elapsed }
+        return base.own + elapsed + Int64(Int128(elapsed) * Int128(driftPPM) / 1_000_000)
     }
 
-    func now(_ time: Int64) -> Instant { Instant(nanoseconds: own(time)) }
+    func now(_ time: Int64) -> Instant { Instant(nanoseconds: localTime(time)) }
 
     func wall(_ time: Int64) -> WallTime {
-        WallTime(milliseconds: max(0, own(time) / 1_000_000 + wallOffset))
+        WallTime(milliseconds: max(0, localTime(time) / 1_000_000 + wallOffset))
     }
 
     /// Returns the earliest true time at which the clock shows at least `instant`, or nil for `.never`.
     func time(of instant: Instant) -> Int64? {
         guard instant != .never else { return nil }
-        let passed = instant.nanoseconds - base.own
-        guard millionths != 0, passed > 0 else { return base.true + passed }
+        let elapsed = instant.nanoseconds - base.own
+        guard driftPPM != 0, elapsed > 0 else { return base.true + elapsed }
         // Both divisions round, so start slightly earlier.
-        let estimate = Int64(Int128(passed) * 1_000_000 / Int128(1_000_000 + millionths))
+        let estimate = Int64(Int128(elapsed) * 1_000_000 / Int128(1_000_000 + driftPPM))
         var time = base.true + max(0, estimate - 2)
-        while own(time) < instant.nanoseconds { time += 1 }
+        while localTime(time) < instant.nanoseconds { time += 1 }
         return time
     }
 
-    mutating func setRate(_ millionths: Int, at time: Int64) {
-        base = (time, own(time))
-        self.millionths = millionths
+    mutating func setRate(_ driftPPM: Int, at time: Int64) {
+        base = (time, localTime(time))
+        self.driftPPM = driftPPM
     }
 
     mutating func stepWall(by milliseconds: Int) { wallOffset += Int64(milliseconds) }

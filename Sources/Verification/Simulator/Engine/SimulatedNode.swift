@@ -34,12 +34,12 @@ public final class SimulatedNode {
     /// The state of the process.
     public internal(set) var state = State.down
     /// The number of times that the process has started.
-    public internal(set) var life = 0
+    public internal(set) var incarnation = 0
     /// The production node. After a crash it is the last state of the process; before the first start it is
     /// nil.
     public internal(set) var core: Node?
     /// The commands queued for the log thread and not yet executed, oldest first.
-    public var pendingLog: [LogCommand] { (log?.taken ?? []) + (log?.inbox ?? []) }
+    public var pendingLog: [LogCommand] { (log?.running ?? []) + (log?.inbox ?? []) }
     /// The event loop's next deadline by the node's own clock. Cached, because computing it is expensive.
     var deadline = Instant.never
 
@@ -51,23 +51,23 @@ public final class SimulatedNode {
     let machine: MachinePlan
     var clock: NodeClock
     /// This machine's random stream, for start times, crash effects and interruptions of its log thread.
-    var random: SeededGenerator
+    var random: SeededRandom
     /// The term, vote and log position last acknowledged as durable. Used to detect silent data loss.
-    var acknowledged = Acknowledged()
+    var acknowledged = AcknowledgedState()
     /// Whether the disk was damaged without reporting an error.
-    var isInjured = false
+    var hasDiskDamage = false
     /// Whether a divergence was injected into the node's state.
     var hasDiverged = false
     /// Whether the disk damage may be of a kind that a starting node cannot detect by itself.
-    var isSilentlyInjured = false
+    var hasUndetectableDamage = false
     /// An older image of the disk that will be restored.
-    var copy: DiskImage?
+    var staleImage: DiskImage?
     /// Whether the disk was replaced by an empty one since the last start.
-    var isEmptied = false
+    var isDiskReplaced = false
     /// Whether the node joins the cluster while it is running.
-    let isNewcomer: Bool
+    let joinsLater: Bool
     /// The backup download before the node's first start. `backup` holds its result.
-    var fetching: Fetching?
+    var fetching: BackupFetch?
     var backup: FetchedBackup?
     /// The node's peers as of `followedChanges` membership changes. `departed` holds the former peers that
     /// have not been notified yet.
@@ -75,37 +75,37 @@ public final class SimulatedNode {
     var followedChanges: UInt64 = 0
     var departed: [NodeID] = []
     /// Whether the node has started before, so that its data directory is not new.
-    var hasBegun = false
+    var hasStartedBefore = false
     /// Whether the disk has ever lost data.
-    var hasLost = false
+    var hasLostData = false
     /// The state that the current process recovered from disk.
-    var found = Acknowledged()
+    var recovered = AcknowledgedState()
     /// The acknowledged state that was not recovered; nil if nothing was lost or the node has caught up
     /// again.
-    var forgotten: Acknowledged?
+    var lostState: AcknowledgedState?
     /// Whether the node detected the data loss by itself.
-    var knowsLoss = false
+    var hasDetectedLoss = false
     /// The peer whose reply showed the node that it has lost data.
-    var informant: NodeID?
+    var lossReporter: NodeID?
     /// Whether the node may be unable to vote for an extended time.
     var lacksVote = false
     /// Whether the process ended in a power failure, so that the machine does not respond either.
-    var isDark = false
+    var isPoweredOff = false
     /// The largest state that fits in memory, in bytes; nil for no limit.
     var memory: Int?
     /// The time at which the node is next informed of its free memory.
-    var looksAtMemoryAt = Int64.max
+    var nextMemoryCheck = Int64.max
 
     // MARK: The process
 
     /// The check that decides whether the node may vote.
-    var entitlement: Entitlement?
+    var voteEligibility: VoteEligibility?
     /// Whether that check is still in progress.
-    var isAsking = false
+    var isCheckingEligibility = false
     var log: LogThread?
     var checkpoints: CheckpointThread?
-    var folder: FolderHolder?
-    var inbox: [Mail] = []
+    var directory: DirectoryHolder?
+    var inbox: [InboxItem] = []
     /// The time until which the event loop is busy.
     var busyUntil: Int64 = 0
     /// The time of the next scheduled wake-up; `Int64.max` if there is none.
@@ -114,16 +114,16 @@ public final class SimulatedNode {
     var loopStallsUntil: Int64 = 0
     var diskStallsUntil: Int64 = 0
     /// The events that came due while the process was paused.
-    var deferred: [Due] = []
+    var deferred: [ScheduledEvent] = []
     /// The operations that clients are waiting for.
-    var open: [Int32] = []
+    var pendingOperations: [Int32] = []
     /// Counts client requests, to generate request ids.
     var requestCounter: UInt64 = 0
     /// The requests that are waiting in the replicated state, each with the client operations that wait for
     /// its outcome.
     var parked: [RequestID: [UInt64]] = [:]
     /// The slowdown factors of the active slow-disk faults.
-    var slownesses: [Int] = []
+    var diskSlowdowns: [Int] = []
     /// The number of consecutive turns with an empty inbox.
     var idleTurns = 0
     /// The number of consecutive failed starts.
@@ -131,13 +131,13 @@ public final class SimulatedNode {
     /// Whether the node is permanently down.
     var isLost = false
     /// Whether the node is excluded from the liveness phase.
-    var isRetired = false
+    var isExcluded = false
     /// How the process ends if it crashes during a disk operation. `restartAfterDiskCrash` is the delay
     /// before its restart.
-    var deathAtDisk = Death.killed
-    var restartAfterDiskDeath: Instant.Span?
+    var diskCrashCause = ExitCause.killed
+    var restartAfterDiskCrash: Instant.TimeAmount?
     /// The number of active faults that cut clients off from this node.
-    var clientCuts = 0
+    var clientPartitions = 0
 
     init(index: Int, disk: SimulatedDisk, settings: RestoreSettings, machine: MachinePlan, seed: UInt64) {
         self.index = index
@@ -145,18 +145,18 @@ public final class SimulatedNode {
         self.disk = disk
         newDisk = disk.snapshot()
         self.settings = settings
-        isNewcomer = settings.voters.isEmpty
+        joinsLater = settings.voters.isEmpty
         self.machine = machine
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         clock = NodeClock(
-            origin: Int64(random.below(1_000_000_000_000)), millionths: machine.drift,
+            origin: Int64(random.below(1_000_000_000_000)), driftPPM: machine.drift,
             wallOffset: machine.wallOffset)
         self.random = random
     }
 }
 
 /// An item queued for a node's event loop.
-enum Mail {
+enum InboxItem {
     /// An event for the node.
     case event(NodeEvent)
     /// A client's request.
@@ -164,9 +164,9 @@ enum Mail {
     /// A peer's request for a snapshot chunk.
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
     /// A waiting client has disconnected.
-    case gone(operation: Int32)
+    case clientDisconnected(operation: Int32)
     /// A peer's reply to the state request of a node that has just started; nil if the request failed.
-    case testimony(Testimony?, question: UInt64, from: NodeID)
+    case peerStateReply(PeerStateReply?, question: UInt64, from: NodeID)
     /// A joining node requests a backup.
     case backup
     /// A peer reports that this node was removed from the cluster.
@@ -177,13 +177,13 @@ enum Mail {
 
 /// The simulated thread that writes the log.
 final class LogThread {
-    enum State { case idle, taken, done }
+    enum State { case idle, running, done }
 
-    var keeper: LogKeeper<SimulatedDisk>
+    var manager: LogManager<SimulatedDisk>
     var state = State.idle
     var inbox: [LogCommand] = []
     /// The commands being executed.
-    var taken: [LogCommand] = []
+    var running: [LogCommand] = []
     /// The reports not yet delivered.
     var reports: [LogReport] = []
     /// Whether the batch's writes are done and its follow-up work has run too.
@@ -197,31 +197,31 @@ final class LogThread {
     /// The time of the next background wake-up; `Int64.max` if there is none.
     var wakeAt = Int64.max
 
-    init(_ log: consuming WriteAheadLog<SimulatedDisk>) { keeper = LogKeeper(log: log) }
+    init(_ log: consuming WriteAheadLog<SimulatedDisk>) { manager = LogManager(log: log) }
 }
 
 /// The simulated thread that writes checkpoints.
 final class CheckpointThread {
-    enum State { case idle, taken, done }
+    enum State { case idle, running, done }
 
-    var keeper: CheckpointKeeper<SimulatedDisk>
+    var manager: CheckpointManager<SimulatedDisk>
     var state = State.idle
     var inbox: [CheckpointCommand] = []
-    var taken: [CheckpointCommand] = []
+    var running: [CheckpointCommand] = []
     var reports: [CheckpointReport] = []
     var wakeAt = Int64.max
 
-    init(_ keeper: consuming CheckpointKeeper<SimulatedDisk>) { self.keeper = keeper }
+    init(_ manager: consuming CheckpointManager<SimulatedDisk>) { self.manager = manager }
 }
 
 /// Keeps a data directory locked.
-final class FolderHolder {
-    let folder: DataFolder<SimulatedDisk>
-    init(_ folder: consuming DataFolder<SimulatedDisk>) { self.folder = folder }
+final class DirectoryHolder {
+    let directory: DataDirectory<SimulatedDisk>
+    init(_ directory: consuming DataDirectory<SimulatedDisk>) { self.directory = directory }
 }
 
 /// The Raft state that was reported to a node as durable.
-struct Acknowledged: Sendable {
+struct AcknowledgedState: Sendable {
     var term = Term.zero
     var vote: NodeID?
     var last = LogPosition.origin
@@ -234,9 +234,11 @@ struct Acknowledged: Sendable {
     }
 
     /// Returns whether a node that recovered this state has lost something that was acknowledged.
-    func isForgotten(by found: Acknowledged) -> Bool {
-        if found.term < term || (found.term == term && vote != nil && found.vote != vote) { return true }
-        return !found.reaches(last)
+    func isMissing(by recovered: AcknowledgedState) -> Bool {
+        if recovered.term < term || (recovered.term == term && vote != nil && recovered.vote != vote) {
+            return true
+        }
+        return !recovered.reaches(last)
     }
 
     /// Returns whether the log ends at or after this position.

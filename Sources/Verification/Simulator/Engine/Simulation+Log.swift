@@ -18,67 +18,70 @@ extension Simulation {
             return scheduleLogWake(node, log, at: node.diskStallsUntil)
         }
         if log.inbox.isEmpty {
-            let wake = log.keeper.wake
+            let wake = log.manager.deadline
             guard let moment = node.clock.time(of: wake) else { return }
             guard moment <= time else { return scheduleLogWake(node, log, at: moment) }
         }
-        swap(&log.taken, &log.inbox)
-        log.state = .taken
+        swap(&log.running, &log.inbox)
+        log.state = .running
         log.began = time
-        guard node.random.coin() else { return carryOutLog(node) }
+        guard node.random.coinFlip() else { return runLogCommands(node) }
         let latency = node.disk.latency
-        let wait = node.random.span(.zero, latency.sync * latency.factor)
-        queue.add(.log(node: Int32(node.index), life: Int32(node.life)), at: time + wait.nanoseconds)
+        let wait = node.random.duration(.zero, latency.sync * latency.factor)
+        queue.add(
+            .log(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: time + wait.nanoseconds)
     }
 
     private func scheduleLogWake(_ node: SimulatedNode, _ log: LogThread, at moment: Int64) {
         guard moment < log.wakeAt else { return }
         log.wakeAt = max(moment, time)
-        queue.add(.logWake(node: Int32(node.index), life: Int32(node.life)), at: log.wakeAt)
+        queue.add(.logWake(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: log.wakeAt)
     }
 
-    func carryOutLog(_ node: SimulatedNode) {
-        guard let log = node.log, log.state == .taken else { return }
+    func runLogCommands(_ node: SimulatedNode) {
+        guard let log = node.log, log.state == .running else { return }
         guard time >= node.diskStallsUntil else {
             return queue.add(
-                .log(node: Int32(node.index), life: Int32(node.life)), at: node.diskStallsUntil)
+                .log(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: node.diskStallsUntil)
         }
         write(node, log)
         log.isFinishing = false
-        done(node, log, waited: max(0, time - log.began))
+        scheduleReports(node, log, waited: max(0, time - log.began))
     }
 
     private func write(_ node: SimulatedNode, _ log: LogThread) {
         do throws(WALError) {
-            _ = try log.keeper.write(log.taken, at: node.clock.now(time), into: &log.reports)
+            _ = try log.manager.write(log.running, at: node.clock.now(time), into: &log.reports)
         } catch {
             log.failure = "\(error)"
         }
     }
 
     /// Schedules the log manager's reports for when the disk latency has elapsed.
-    private func done(_ node: SimulatedNode, _ log: LogThread, waited: Int64) {
-        if node.disk.isDead { return die(node, node.deathAtDisk) }
+    private func scheduleReports(_ node: SimulatedNode, _ log: LogThread, waited: Int64) {
+        if node.disk.isDead { return terminate(node, node.diskCrashCause) }
         let span = node.disk.takeConsumed().nanoseconds
         hash.add(log.reports.count << 32 ^ Int(truncatingIfNeeded: span))
-        noteDurable(node, log)
-        if isObserved, !log.reports.isEmpty || !log.taken.isEmpty {
+        recordDurable(node, log)
+        if isObserved, !log.reports.isEmpty || !log.running.isEmpty {
             emit(
                 .logTurn(
                     LogTurn(
-                        node: node.index, life: node.life, commands: log.taken, reports: log.reports)))
+                        node: node.index, incarnation: node.incarnation, commands: log.running,
+                        reports: log.reports)))
         }
-        log.taken.removeAll(keepingCapacity: true)
+        log.running.removeAll(keepingCapacity: true)
         log.state = .done
         queue.add(
-            .logDone(node: Int32(node.index), life: Int32(node.life)), at: time + max(0, span - waited))
+            .logDone(node: Int32(node.index), incarnation: Int32(node.incarnation)),
+            at: time + max(0, span - waited))
     }
 
     /// Records the state that is reported to the process as durable.
-    private func noteDurable(_ node: SimulatedNode, _ log: LogThread) {
+    private func recordDurable(_ node: SimulatedNode, _ log: LogThread) {
         for report in log.reports {
             guard case .persisted(let sequence, _) = report else { continue }
-            log.unacknowledged += log.taken.compactMap {
+            log.unacknowledged += log.running.compactMap {
                 if case .persist(let persist) = $0 { persist } else { nil }
             }
             for persist in log.unacknowledged where persist.sequence <= sequence {
@@ -88,21 +91,22 @@ extension Simulation {
             return
         }
         // The disk is full, so these persists are written later.
-        for case .persist(let persist) in log.taken { log.unacknowledged.append(persist) }
+        for case .persist(let persist) in log.running { log.unacknowledged.append(persist) }
     }
 
     func finishLog(_ node: SimulatedNode) {
         guard let log = node.log, log.state == .done else { return }
         guard time >= node.diskStallsUntil else {
             return queue.add(
-                .logDone(node: Int32(node.index), life: Int32(node.life)), at: node.diskStallsUntil)
+                .logDone(node: Int32(node.index), incarnation: Int32(node.incarnation)),
+                at: node.diskStallsUntil)
         }
         if let failure = log.failure {
             // The thread has ended; notify the event loop.
             return deliver(.fatal(failure), to: node)
         }
         for report in log.reports { node.inbox.append(.event(.log(report))) }
-        let hasNews = !log.reports.isEmpty
+        let hasReports = !log.reports.isEmpty
         log.reports.removeAll(keepingCapacity: true)
         if log.isFinishing {
             log.state = .idle
@@ -111,18 +115,18 @@ extension Simulation {
             finish(node, log)
         }
         guard node.isAlive else { return }
-        if hasNews { turn(node) }
+        if hasReports { turn(node) }
         if log.state == .idle { wakeLog(node) }
     }
 
     /// Runs the follow-up work after a batch's writes.
     private func finish(_ node: SimulatedNode, _ log: LogThread) {
         do throws(WALError) {
-            _ = try log.keeper.finish(at: node.clock.now(time), into: &log.reports)
+            _ = try log.manager.finish(at: node.clock.now(time), into: &log.reports)
         } catch {
             log.failure = "\(error)"
         }
-        if node.disk.isDead { return die(node, node.deathAtDisk) }
+        if node.disk.isDead { return terminate(node, node.diskCrashCause) }
         let span = node.disk.takeConsumed().nanoseconds
         if span == 0 && log.reports.isEmpty && log.failure == nil {
             log.state = .idle
@@ -130,15 +134,17 @@ extension Simulation {
         }
         if isObserved, !log.reports.isEmpty {
             emit(
-                .logTurn(LogTurn(node: node.index, life: node.life, commands: [], reports: log.reports)))
+                .logTurn(
+                    LogTurn(
+                        node: node.index, incarnation: node.incarnation, commands: [], reports: log.reports)))
         }
-        queue.add(.logDone(node: Int32(node.index), life: Int32(node.life)), at: time + span)
+        queue.add(.logDone(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: time + span)
     }
 
     /// Partially executes the log thread's pending batch when the process crashes.
     func interruptLog(_ node: SimulatedNode) {
-        guard let log = node.log, log.state == .taken, !node.disk.isDead, log.failure == nil else { return }
-        node.disk.die(after: node.random.magnitude(1...16) - 1)
+        guard let log = node.log, log.state == .running, !node.disk.isDead, log.failure == nil else { return }
+        node.disk.die(after: node.random.logUniform(1...16) - 1)
         write(node, log)
     }
 }

@@ -8,18 +8,18 @@ import Wire
 
 extension Simulation {
     /// Rejects a peer request whose sender is no longer a member. Returns whether it did.
-    func refuses(_ event: NodeEvent, _ node: SimulatedNode) -> Bool {
+    func rejectsRemovedPeer(_ event: NodeEvent, _ node: SimulatedNode) -> Bool {
         guard changesMembers, case .peerRequest(let request, let envelope, _) = event,
-            node.look({ $0.linkPlace(envelope.from) != nil || $0.meet(envelope.from) }) == false
+            node.withCore({ $0.linkIndex(envelope.from) != nil || $0.acceptPeer(envelope.from) }) == false
         else { return false }
-        refuse(request)
+        rejectAsRemoved(request)
         return true
     }
 
     /// Notifies former peers once their removal is committed.
-    func sayGoodbye(from node: SimulatedNode) {
+    func sendRemovalNotices(from node: SimulatedNode) {
         guard changesMembers else { return }
-        _ = node.look { core in
+        _ = node.withCore { core in
             guard core.memberChanges != node.followedChanges else { return }
             node.followedChanges = core.memberChanges
             let peers = core.links.map(\.id)
@@ -28,37 +28,37 @@ extension Simulation {
         }
         guard !node.departed.isEmpty else { return }
         for old in node.departed {
-            let place = Int(old.rawValue) - 1
-            let link = network.place(node.index, place)
-            if !network.loses(on: link) {
-                let goodbye = Due.goodbye(from: Int32(node.index), to: Int32(place))
-                queue.add(goodbye, at: network.arrival(on: link, at: time))
+            let index = Int(old.rawValue) - 1
+            let link = network.linkIndex(node.index, index)
+            if !network.dropsMessage(on: link) {
+                let notice = ScheduledEvent.removalNotice(from: Int32(node.index), to: Int32(index))
+                queue.add(notice, at: network.arrivalTime(on: link, at: time))
             }
         }
         node.departed = []
     }
 
-    func arriveGoodbye(from place: Int, to node: SimulatedNode) {
-        let peer = nodes[place].id
-        guard node.isAlive, node.look({ $0.linkPlace(peer) != nil }) == true else { return }
+    func receiveRemovalNotice(from index: Int, to node: SimulatedNode) {
+        let peer = nodes[index].id
+        guard node.isAlive, node.withCore({ $0.linkIndex(peer) != nil }) == true else { return }
         deliver(.removed(by: peer), to: node)
     }
 
     /// Handles a peer's notice that this node was removed.
-    func noteRemoval(of node: SimulatedNode, by peer: NodeID, _ own: Instant, _ wall: WallTime) {
+    func handleRemoval(of node: SimulatedNode, by peer: NodeID, _ localTime: Instant, _ wall: WallTime) {
         guard !node.isRemoved else { return }
-        node.core?.leave(as: peer, at: own, wall: wall)
+        node.core?.handleRemoval(reportedBy: peer, at: localTime, wall: wall)
         emit(.removed(node: node.index, by: Int(peer.rawValue) - 1))
         // In half of the cases the operator shuts the machine down later.
-        guard node.random.coin() else { return }
-        let span = node.random.span(.zero, .seconds(20))
-        queue.add(.goes(node: Int32(node.index)), at: time + span.nanoseconds)
+        guard node.random.coinFlip() else { return }
+        let span = node.random.duration(.zero, .seconds(20))
+        queue.add(.decommission(node: Int32(node.index)), at: time + span.nanoseconds)
     }
 
     /// Permanently shuts down the machine of a removed node.
-    func takeAway(_ node: SimulatedNode) {
+    func decommission(_ node: SimulatedNode) {
         guard phase == .safety, !isMember(node) else { return }
-        die(node, .power)
+        terminate(node, .power)
         node.isLost = true
     }
 }

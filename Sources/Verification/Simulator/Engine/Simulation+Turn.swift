@@ -9,13 +9,13 @@ import Store
 
 extension Simulation {
     /// Queues an item for a node's event loop, which handles it immediately if it is idle.
-    func deliver(_ mail: Mail, to node: SimulatedNode) {
-        node.inbox.append(mail)
+    func deliver(_ item: InboxItem, to node: SimulatedNode) {
+        node.inbox.append(item)
         turn(node)
     }
 
-    func wake(_ node: SimulatedNode, _ life: Int32) {
-        guard node.life == Int(life), node.wakeAt <= time else { return }
+    func wake(_ node: SimulatedNode, _ incarnation: Int32) {
+        guard node.incarnation == Int(incarnation), node.wakeAt <= time else { return }
         node.wakeAt = .max
         turn(node)
     }
@@ -24,47 +24,48 @@ extension Simulation {
         let moment = max(moment, time)
         guard moment < node.wakeAt else { return }
         node.wakeAt = moment
-        queue.add(.wake(node: Int32(node.index), life: Int32(node.life)), at: moment)
+        queue.add(.wake(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: moment)
     }
 
     /// Runs one turn of the event loop, if it has work and is not busy.
     func turn(_ node: SimulatedNode) {
         guard node.state == .running, violation == nil else { return }
-        let free = max(node.busyUntil, node.loopStallsUntil)
-        guard time >= free else { return scheduleWake(node, at: free) }
-        let own = node.clock.now(time)
-        guard !node.inbox.isEmpty || node.deadline <= own else { return scheduleDeadline(node) }
+        let freeAt = max(node.busyUntil, node.loopStallsUntil)
+        guard time >= freeAt else { return scheduleWake(node, at: freeAt) }
+        let localTime = node.clock.now(time)
+        guard !node.inbox.isEmpty || node.deadline <= localTime else { return scheduleDeadline(node) }
         let wall = node.clock.wall(time)
-        noteTurn(node)
-        if node.looksAtMemoryAt <= time { lookAtMemory(of: node, own, wall) }
-        let failure = takeMail(of: node, own, wall)
-        guard progressEntitlement(of: node, own, wall) else { return events.removeAll() }
-        if node.readDeadline() <= own { step(node, .timeout, own, wall) }
-        node.core?.endTurn(at: own, wall: wall, into: &effects)
-        sayGoodbye(from: node)
+        checkForBusyLoop(node)
+        if node.nextMemoryCheck <= time { reportFreeMemory(of: node, localTime, wall) }
+        let failure = processInbox(of: node, localTime, wall)
+        guard advanceVoteEligibility(of: node, localTime, wall) else { return events.removeAll() }
+        if node.readDeadline() <= localTime { step(node, .timeout, localTime, wall) }
+        node.core?.endTurn(at: localTime, wall: wall, into: &effects)
+        sendRemovalNotices(from: node)
         node.deadline = node.readDeadline()
         node.busyUntil =
             time + node.machine.turn.nanoseconds + node.machine.event.nanoseconds * Int64(events.count)
         statistics.turns += 1
         hashTurn(node)
-        noteRevisions(node)
+        recordRevisions(node)
         if isObserved {
             emit(
                 .turn(
                     Turn(
-                        node: node.index, life: node.life, now: own, wall: wall, events: events,
+                        node: node.index, incarnation: node.incarnation, now: localTime, wall: wall,
+                        events: events,
                         effects: effects)))
         }
         events.removeAll(keepingCapacity: true)
-        carryOut(node, own)
-        if let failure, node.isAlive { return die(node, .failed(failure)) }
+        perform(node, localTime)
+        if let failure, node.isAlive { return terminate(node, .failed(failure)) }
         guard node.state == .running else { return }
         if !node.inbox.isEmpty { return scheduleWake(node, at: node.busyUntil) }
         scheduleDeadline(node)
     }
 
-    private func step(_ node: SimulatedNode, _ event: NodeEvent, _ own: Instant, _ wall: WallTime) {
-        node.core?.step(event, at: own, wall: wall)
+    private func step(_ node: SimulatedNode, _ event: NodeEvent, _ localTime: Instant, _ wall: WallTime) {
+        node.core?.step(event, at: localTime, wall: wall)
         events.append(event)
     }
 
@@ -74,69 +75,74 @@ extension Simulation {
     }
 
     /// Feeds the queued items to the node. Returns the reason if the process must exit.
-    private func takeMail(of node: SimulatedNode, _ own: Instant, _ wall: WallTime) -> String? {
+    private func processInbox(of node: SimulatedNode, _ localTime: Instant, _ wall: WallTime) -> String? {
         var failure: String?
-        var mail: [Mail] = []
-        swap(&mail, &node.inbox)
-        for place in mail.indices {
-            switch mail[place] {
-            case .event(let event) where refuses(event, node): break
+        var items: [InboxItem] = []
+        swap(&items, &node.inbox)
+        for index in items.indices {
+            switch items[index] {
+            case .event(let event) where rejectsRemovedPeer(event, node): break
             case .event(let event):
-                step(node, event, own, wall)
+                step(node, event, localTime, wall)
                 if case .checkpoint(.part(let request, let offset, let bytes, let total)) = event {
-                    answerPart(request, offset: offset, bytes, total: total)
+                    sendChunk(request, offset: offset, bytes, total: total)
                 }
             case .call(let operation):
-                if let event = take(call: Int(operation), node, own, wall) { step(node, event, own, wall) }
+                if let event = handle(call: Int(operation), node, localTime, wall) {
+                    step(node, event, localTime, wall)
+                }
             case .serve(let request, let position, let offset, let count):
-                handCheckpoint(node, .serve(request, position, offset: offset, count: count))
-            case .gone(let operation):
-                if let event = take(gone: Int(operation), node, own, wall) { step(node, event, own, wall) }
-            case .testimony(let testimony, let question, let peer):
-                hear(testimony, question: question, from: peer, node, own, wall)
-            case .backup: node.core?.wantCheckpoint(at: own, wall: wall)
-            case .removed(let peer): noteRemoval(of: node, by: peer, own, wall)
+                enqueueCheckpointCommand(node, .serve(request, position, offset: offset, count: count))
+            case .clientDisconnected(let operation):
+                if let event = handle(disconnected: Int(operation), node, localTime, wall) {
+                    step(node, event, localTime, wall)
+                }
+            case .peerStateReply(let reply, let question, let peer):
+                handlePeerStateReply(reply, requestNumber: question, from: peer, node, localTime, wall)
+            case .backup: node.core?.requestCheckpoint(at: localTime, wall: wall)
+            case .removed(let peer): handleRemoval(of: node, by: peer, localTime, wall)
             case .fatal(let reason): failure = reason
             }
         }
         // Reuse the array's storage, unless more items have arrived meanwhile.
-        mail.removeAll(keepingCapacity: true)
-        if node.inbox.isEmpty { swap(&mail, &node.inbox) }
+        items.removeAll(keepingCapacity: true)
+        if node.inbox.isEmpty { swap(&items, &node.inbox) }
         return failure
     }
 
-    private func carryOut(_ node: SimulatedNode, _ own: Instant) {
-        var asked: [NodeEffect] = []
-        swap(&asked, &effects)
-        for place in asked.indices {
-            switch asked[place] {
+    private func perform(_ node: SimulatedNode, _ localTime: Instant) {
+        var pending: [NodeEffect] = []
+        swap(&pending, &effects)
+        for index in pending.indices {
+            switch pending[index] {
             case .log(let command): node.log?.inbox.append(command)
             case .checkpoint(let command): node.checkpoints?.inbox.append(command)
             case .post(let envelope): post(envelope, from: node)
-            case .answer(let request, let envelope, _): answer(request, envelope, from: node)
+            case .respond(let request, let envelope, _): respond(request, envelope, from: node)
             case .fetch(let id, let reference, let source): fetch(id, reference, from: source, node)
             case .cancelFetch(let id): cancelFetch(id, of: node)
-            case .consistency(let effect): carryOut(effect, node)
-            case .client(let effect): carryOut(effect, node)
+            case .consistency(let effect): perform(effect, node)
+            case .client(let effect): perform(effect, node)
             }
         }
-        asked.removeAll(keepingCapacity: true)
-        swap(&asked, &effects)
+        pending.removeAll(keepingCapacity: true)
+        swap(&pending, &effects)
         wakeLog(node)
         // The process may have crashed during a disk operation.
         if node.isAlive { wakeCheckpoint(node) }
     }
 
-    private func carryOut(_ effect: ReplicaEffect, _ node: SimulatedNode) {
+    private func perform(_ effect: ReplicaEffect, _ node: SimulatedNode) {
         switch effect {
-        case .answered(let token, let id, let outcome): finish(token, id, outcome, node)
+        case .applied(let token, let id, let outcome): finish(token, id, outcome, node)
         case .settled(let id, let outcome): settle(id, outcome, node)
-        case .replaced: lookAgain(node)
-        case .refused(let token, _, let refusal):
-            guard token != Self.unattended else { break }
-            answer(call: token, refusal.isDefinite ? .refused("\(refusal)") : .unknown("\(refusal)"), node)
+        case .replaced: recheckParkedRequests(node)
+        case .rejected(let token, _, let rejection):
+            guard token != Self.noClientToken else { break }
+            respond(
+                call: token, rejection.isDefinite ? .refused("\(rejection)") : .unknown("\(rejection)"), node)
         case .readable(let token): read(call: token, node)
-        case .readRefused(let token, let refusal): answer(call: token, .refused("\(refusal)"), node)
+        case .readRejected(let token, let rejection): respond(call: token, .refused("\(rejection)"), node)
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
         case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
@@ -144,17 +150,17 @@ extension Simulation {
         }
     }
 
-    private func noteRevisions(_ node: SimulatedNode) {
-        guard plan.coordination.share > 0 else { return }
-        node.look { otherRevisions.note($0.replica.keyspace, at: time) }
+    private func recordRevisions(_ node: SimulatedNode) {
+        guard plan.coordination.writesPerThousand > 0 else { return }
+        node.withCore { otherRevisions.record($0.replica.keyspace, at: time) }
     }
 
-    private func handCheckpoint(_ node: SimulatedNode, _ command: CheckpointCommand) {
+    private func enqueueCheckpointCommand(_ node: SimulatedNode, _ command: CheckpointCommand) {
         node.checkpoints?.inbox.append(command)
     }
 
     private func hashTurn(_ node: SimulatedNode) {
-        node.look { core in
+        node.withCore { core in
             hash.add(node.index << 48 | events.count << 24 | effects.count)
             hash.add(core.replica.raft.term.rawValue << 32 ^ core.replica.raft.commit.rawValue)
             hash.add(core.replica.keyspace.appliedIndex.rawValue << 32 ^ core.replica.raft.lastIndex.rawValue)
@@ -163,7 +169,7 @@ extension Simulation {
     }
 
     /// Fails the run if an event loop keeps running turns without any input.
-    private func noteTurn(_ node: SimulatedNode) {
+    private func checkForBusyLoop(_ node: SimulatedNode) {
         node.idleTurns = node.inbox.isEmpty ? node.idleTurns + 1 : 0
         if node.idleTurns > 20_000 {
             fail(
@@ -180,17 +186,17 @@ extension Simulation {
 extension SimulatedNode {
     /// Returns the node's deadline without copying the node.
     func readDeadline() -> Instant {
-        guard isAsking, let entitlement else { return look { $0.deadline } ?? .never }
-        return look { min($0.deadline, entitlement.deadline(of: $0)) } ?? .never
+        guard isCheckingEligibility, let voteEligibility else { return withCore { $0.deadline } ?? .never }
+        return withCore { min($0.deadline, voteEligibility.deadline(of: $0)) } ?? .never
     }
 
     /// Accesses the node in place, because binding it to a variable would copy it.
-    func look<Result>(_ body: (inout Node) -> Result) -> Result? { core?.lend(to: body) }
+    func withCore<Result>(_ body: (inout Node) -> Result) -> Result? { core?.withInPlace(to: body) }
 }
 
 extension Node {
     /// Mutating, because Swift unwraps an optional in place only for a mutating method.
-    @inline(never) fileprivate mutating func lend<Result>(to body: (inout Node) -> Result) -> Result {
+    @inline(never) fileprivate mutating func withInPlace<Result>(to body: (inout Node) -> Result) -> Result {
         body(&self)
     }
 }

@@ -25,10 +25,10 @@ public final class Simulation {
     /// A checksum of all events so far.
     public internal(set) var hash = TraceHash()
     /// The healthy set: the nodes that must make progress once the faults have ended.
-    public internal(set) var core: [Int] = []
+    public internal(set) var healthyNodes: [Int] = []
 
     var time: Int64 = 0
-    var queue = EventQueue<Due>()
+    var queue = EventQueue<ScheduledEvent>()
     var network: Network
     var clients: [SimulatedClient] = []
     var observers: [any Observer]
@@ -41,19 +41,19 @@ public final class Simulation {
     var effects: [NodeEffect] = []
 
     /// The revisions created by operations outside the recorded history.
-    var otherRevisions = OtherRevisions()
+    var otherRevisions = ExternalRevisions()
 
     /// The machines that have tried to join, in order of arrival.
-    var newcomers: [Newcomer] = []
+    var joiningNodes: [JoiningNode] = []
 
     // The state of active faults.
-    var runningFaults: [RunningFault?]
-    var rushes: [Rush] = []
+    var activeFaults: [ActiveFault?]
+    var loadSpikes: [LoadSpike] = []
 
     // The state of the liveness phase.
     /// The nodes that were removed but are still running.
-    var onlookers: [Int] = []
-    var progress = Progress()
+    var removedNodes: [Int] = []
+    var progress = LivenessProgress()
 
     /// Builds the cluster.
     ///
@@ -62,23 +62,23 @@ public final class Simulation {
         self.plan = plan
         self.observers = observers
         network = Network(count: plan.machineCount, plan: plan.network, seed: plan.seeds.network)
-        runningFaults = [RunningFault?](repeating: nil, count: plan.faults.count)
-        var disks = SeededGenerator(seed: plan.seeds.disks)
-        var seeds = SeededGenerator(seed: plan.seeds.nodes)
+        activeFaults = [ActiveFault?](repeating: nil, count: plan.faults.count)
+        var disks = SeededRandom(seed: plan.seeds.disks)
+        var seeds = SeededRandom(seed: plan.seeds.nodes)
         let voters = (1...UInt64(plan.nodeCount)).map { NodeID($0) }
         for index in 0..<plan.machineCount {
-            let disk = SimulatedDisk(seed: disks.next(), folders: ["/data"])
+            let disk = SimulatedDisk(seed: disks.next(), directories: ["/data"])
             disk.latency = DiskLatency(sync: plan.machines[index].sync)
             var options = plan.knobs.raft
             options.id = NodeID(UInt64(index) + 1)
             // A node that joins later gets the member list from its data directory.
-            let isNewcomer = index >= plan.nodeCount
+            let joinsLater = index >= plan.nodeCount
             var settings = RestoreSettings(
                 dataDirectory: "/data/n", nodeName: "n\(index + 1)", cluster: Self.cluster,
-                voters: isNewcomer ? [] : voters, options: options)
+                voters: joinsLater ? [] : voters, options: options)
             settings.replicaLimits = plan.knobs.replica
             settings.replicaLimits.digestInterval = plan.digestInterval
-            if plan.machines[index].isLazy {
+            if plan.machines[index].checkpointsRarely {
                 settings.replicaLimits.checkpointLogBytes = Replica.Limits().checkpointLogBytes
             }
             settings.logLimits = plan.knobs.log
@@ -92,7 +92,7 @@ public final class Simulation {
             let seed = plan.seeds.clients ^ UInt64(client.number + 1) &* 0x9e37_79b9_7f4a_7c15
             clients.append(SimulatedClient(plan: client, coordination: plan.coordination, seed: seed))
         }
-        core = plan.core
+        healthyNodes = plan.healthyNodes
     }
 
     static let cluster = ClusterID(0x5157_0000_0000_0001)
@@ -100,14 +100,14 @@ public final class Simulation {
     /// Runs the simulation to its end.
     public func run() -> RunOutcome {
         begin()
-        while !isOver, violation == nil, let (at, due) = queue.take() {
+        while !isOver, violation == nil, let (at, due) = queue.popFirst() {
             time = at
             statistics.events += 1
             hash.add(at)
             handle(due)
         }
         if violation == nil { finish() }
-        if violation == nil { judgeHistory() }
+        if violation == nil { checkHistory() }
         statistics.runs = 1
         statistics.virtualTime = time
         statistics.steps = stepNumber
@@ -119,18 +119,18 @@ public final class Simulation {
 
     private func begin() {
         emit(.phase(.safety))
-        for node in nodes where !node.isNewcomer { start(node) }
-        for place in plan.faults.indices {
-            queue.add(.fault(Int32(place)), at: plan.faults[place].at.nanoseconds)
+        for node in nodes where !node.joinsLater { start(node) }
+        for index in plan.faults.indices {
+            queue.add(.fault(Int32(index)), at: plan.faults[index].at.nanoseconds)
         }
-        for place in clients.indices {
-            let delay = clients[place].random.span(.zero, clients[place].plan.think + .seconds(1))
-            clients[place].asksAt = delay.nanoseconds
-            queue.add(.client(Int32(place)), at: delay.nanoseconds)
+        for index in clients.indices {
+            let delay = clients[index].random.duration(.zero, clients[index].plan.thinkTime + .seconds(1))
+            clients[index].nextRequestAt = delay.nanoseconds
+            queue.add(.client(Int32(index)), at: delay.nanoseconds)
         }
         queue.add(.heal, at: plan.safety.nanoseconds)
-        for wish in plan.members.indices {
-            queue.add(.members(Int32(wish)), at: plan.members[wish].at.nanoseconds)
+        for change in plan.members.indices {
+            queue.add(.membershipChange(Int32(change)), at: plan.members[change].at.nanoseconds)
         }
     }
 
@@ -139,31 +139,31 @@ public final class Simulation {
             do throws(Violation) {
                 try observer.end(self)
             } catch {
-                note(error)
+                record(error)
             }
         }
     }
 
     /// Ends the run with a violation.
-    func note(_ found: Violation) {
-        if violation == nil { violation = (found, stepNumber, now) }
+    func record(_ newViolation: Violation) {
+        if violation == nil { violation = (newViolation, stepNumber, now) }
     }
 
     func fail(_ invariant: String, _ details: String) {
-        note(Violation(invariant: invariant, details: details))
+        record(Violation(invariant: invariant, details: details))
     }
 
     /// Passes a step to the observers.
-    func emit(_ what: consuming Step.What) {
+    func emit(_ payload: consuming Step.Payload) {
         guard violation == nil else { return }
         stepNumber += 1
         guard !observers.isEmpty else { return }
-        let step = Step(number: stepNumber, time: now, what: what)
+        let step = Step(number: stepNumber, time: now, payload: payload)
         for observer in observers {
             do throws(Violation) {
                 try observer.observe(step, in: self)
             } catch {
-                return note(error)
+                return record(error)
             }
         }
     }

@@ -11,15 +11,15 @@ public struct Statistics: Sendable {
     /// Event loop turns.
     public internal(set) var turns = 0
     /// Requests between nodes.
-    public internal(set) var posts = 0
+    public internal(set) var peerRequests = 0
     /// Bytes of requests and responses between nodes.
     public internal(set) var bytes = 0
     /// Client operations.
     public internal(set) var operations = 0
     /// Operations that returned a result from the store.
-    public internal(set) var answered = 0
+    public internal(set) var completed = 0
     /// Operations that were definitely rejected.
-    public internal(set) var refused = 0
+    public internal(set) var rejected = 0
     /// Operations with an unknown outcome.
     public internal(set) var unknown = 0
     /// Elections won.
@@ -29,7 +29,7 @@ public struct Statistics: Sendable {
     /// Snapshots installed by followers.
     public internal(set) var installs = 0
     /// Starts that failed because of the contents of the disk.
-    public internal(set) var refusals = 0
+    public internal(set) var failedStarts = 0
     /// Disks that were replaced because of a data loss that no reachable peer could detect.
     public internal(set) var silentLosses = 0
     /// Nodes that regained their vote after losing data.
@@ -41,8 +41,8 @@ public struct Statistics: Sendable {
     public init() {}
 
     mutating func count(_ kind: String) {
-        if let place = faults.firstIndex(where: { $0.kind == kind }) {
-            faults[place].count += 1
+        if let index = faults.firstIndex(where: { $0.kind == kind }) {
+            faults[index].count += 1
         } else {
             faults.append((kind, 1))
             faults.sort { $0.kind < $1.kind }
@@ -52,8 +52,9 @@ public struct Statistics: Sendable {
     /// The `Int` counters, in a fixed order.
     private static var fields: [WritableKeyPath<Statistics, Int>] {
         [
-            \.runs, \.turns, \.posts, \.bytes, \.operations, \.answered, \.refused, \.unknown, \.elections,
-            \.checkpoints, \.installs, \.refusals, \.silentLosses,
+            \.runs, \.turns, \.peerRequests, \.bytes, \.operations, \.completed, \.rejected, \.unknown,
+            \.elections,
+            \.checkpoints, \.installs, \.failedStarts, \.silentLosses,
             \.rejoined,
         ]
     }
@@ -94,8 +95,8 @@ public struct Statistics: Sendable {
         steps += other.steps
         for field in Self.fields { self[keyPath: field] += other[keyPath: field] }
         for (kind, number) in other.faults {
-            if let place = faults.firstIndex(where: { $0.kind == kind }) {
-                faults[place].count += number
+            if let index = faults.firstIndex(where: { $0.kind == kind }) {
+                faults[index].count += number
             } else {
                 faults.append((kind, number))
             }

@@ -8,16 +8,16 @@ public struct Step: ~Copyable {
     /// The true time since the run began, which nodes cannot see.
     public let time: Instant
     /// What happened.
-    public let what: What
+    public let payload: Payload
 
     /// The kinds of steps, with their data.
-    public enum What {
+    public enum Payload {
         /// A process has recovered its state and is running.
         case started(node: Int)
         /// A process failed to start from the contents of its disk.
-        case refusedToStart(node: Int, reason: String)
+        case failedToStart(node: Int, reason: String)
         /// A process has ended.
-        case died(node: Int, Death)
+        case died(node: Int, ExitCause)
         /// A process was notified that it was removed from the cluster.
         case removed(node: Int, by: Int)
         /// A process was paused.
@@ -35,13 +35,13 @@ public struct Step: ~Copyable {
         /// A client has received its response or timed out.
         case returned(operation: Int)
         /// A request or response was lost.
-        case lost(Transit)
+        case lost(Transmission)
         /// A request was duplicated.
-        case duplicated(Transit)
+        case duplicated(Transmission)
         /// A request timed out.
-        case timedOut(Transit)
+        case timedOut(Transmission)
         /// The sender detected a broken connection.
-        case broke(Transit)
+        case broke(Transmission)
         /// A planned fault begins or ends; the number is its index in the plan's faults.
         case fault(index: Int, begins: Bool)
         /// A phase begins.
@@ -53,7 +53,7 @@ public struct Step: ~Copyable {
 public struct Turn {
     package let node: Int
     /// The incarnation of the node's process.
-    public let life: Int
+    public let incarnation: Int
     /// The node's own monotonic clock.
     public let now: Instant
     /// The node's own wall clock.
@@ -68,7 +68,7 @@ public struct Turn {
 public struct LogTurn {
     package let node: Int
     /// The incarnation of the node's process.
-    public let life: Int
+    public let incarnation: Int
     /// The commands executed.
     public let commands: [LogCommand]
     /// The resulting reports.
@@ -79,7 +79,7 @@ public struct LogTurn {
 public struct CheckpointTurn {
     package let node: Int
     /// The incarnation of the node's process.
-    public let life: Int
+    public let incarnation: Int
     /// The commands executed.
     public let commands: [CheckpointCommand]
     /// The resulting reports.
@@ -87,7 +87,7 @@ public struct CheckpointTurn {
 }
 
 /// A message in flight between two nodes.
-public struct Transit: Sendable, Equatable {
+public struct Transmission: Sendable, Equatable {
     /// The kinds of messages.
     public enum Kind: String, Sendable {
         /// A batch of messages.
@@ -109,7 +109,7 @@ public struct Transit: Sendable, Equatable {
 }
 
 /// How a process ended.
-public enum Death: Sendable, Equatable, CustomStringConvertible {
+public enum ExitCause: Sendable, Equatable, CustomStringConvertible {
     /// The process was killed; the kernel's page cache survives.
     case killed
     /// The power failed.

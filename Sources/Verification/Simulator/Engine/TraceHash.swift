@@ -26,16 +26,16 @@ public struct TraceHash: Sendable, Equatable, CustomStringConvertible {
     public mutating func add(_ bytes: [UInt8]) {
         add(UInt64(bytes.count))
         unsafe bytes.withUnsafeBytes { bytes in
-            var place = 0
-            while place + 8 <= bytes.count {
+            var index = 0
+            while index + 8 <= bytes.count {
                 unsafe add(
-                    UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self)))
-                place += 8
+                    UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self)))
+                index += 8
             }
             var rest: UInt64 = 0
-            while place < bytes.count {
-                rest = unsafe rest << 8 | UInt64(bytes[place])
-                place += 1
+            while index < bytes.count {
+                rest = unsafe rest << 8 | UInt64(bytes[index])
+                index += 1
             }
             add(rest)
         }

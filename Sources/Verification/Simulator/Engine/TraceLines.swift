@@ -21,7 +21,7 @@ public final class TraceLines: Observer {
 
     private let sink: ((String) -> Void)?
     private let limit: Int
-    private var kept: [String] = []
+    private var buffer: [String] = []
 
     /// Creates a trace that passes each line to `sink`.
     public init(sink: @escaping (String) -> Void) {
@@ -36,15 +36,16 @@ public final class TraceLines: Observer {
     }
 
     /// The buffered lines, oldest first.
-    public var lines: [String] { Array(kept.suffix(limit)) }
+    public var lines: [String] { Array(buffer.suffix(limit)) }
 
     /// Writes a line.
     public func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
         let line =
-            "\(padded("\(step.number)", 7)) \(stamp(step.time)) " + Self.text(step.what, in: simulation)
+            "\(padded("\(step.number)", 7)) \(timestamp(step.time)) "
+            + Self.text(step.payload, in: simulation)
         guard let sink else {
-            kept.append(line)
-            if kept.count >= 2 * limit + 16 { kept.removeFirst(kept.count - limit) }
+            buffer.append(line)
+            if buffer.count >= 2 * limit + 16 { buffer.removeFirst(buffer.count - limit) }
             return
         }
         sink(line)
@@ -54,35 +55,35 @@ public final class TraceLines: Observer {
         text + String(repeating: " ", count: max(0, width - text.utf8.count))
     }
 
-    private func stamp(_ time: Instant) -> String {
+    private func timestamp(_ time: Instant) -> String {
         let microseconds = time.nanoseconds / 1000
         let fraction = String(1_000_000 + microseconds % 1_000_000).dropFirst()
         let whole = "\(microseconds / 1_000_000)"
         return String(repeating: " ", count: max(0, 4 - whole.utf8.count)) + whole + ".\(fraction)"
     }
 
-    private static func text(_ what: borrowing Step.What, in simulation: Simulation) -> String {
-        switch copy what {
+    private static func text(_ payload: borrowing Step.Payload, in simulation: Simulation) -> String {
+        switch copy payload {
         case .started(let node):
-            return "\(who(node, simulation)) started, incarnation \(simulation.nodes[node].life)"
-        case .refusedToStart(let node, let reason): return "n\(node + 1) can't start: \(reason)"
+            return "\(nodeLabel(node, simulation)) started, incarnation \(simulation.nodes[node].incarnation)"
+        case .failedToStart(let node, let reason): return "n\(node + 1) can't start: \(reason)"
         case .died(let node, let death): return "n\(node + 1) died: \(death)"
         case .removed(let node, let peer):
-            return "\(who(node, simulation)) notified of its removal by n\(peer + 1)"
-        case .paused(let node): return "\(who(node, simulation)) paused"
-        case .resumed(let node): return "\(who(node, simulation)) resumed"
+            return "\(nodeLabel(node, simulation)) notified of its removal by n\(peer + 1)"
+        case .paused(let node): return "\(nodeLabel(node, simulation)) paused"
+        case .resumed(let node): return "\(nodeLabel(node, simulation)) resumed"
         case .turn(let turn):
             let events = turn.events.map(TraceText.text).joined(separator: ", ")
             let effects = turn.effects.map(TraceText.text).joined(separator: ", ")
-            return "\(who(turn.node, simulation)) \(events)\(effects.isEmpty ? "" : " -> \(effects)")"
+            return "\(nodeLabel(turn.node, simulation)) \(events)\(effects.isEmpty ? "" : " -> \(effects)")"
         case .logTurn(let turn):
             let commands = turn.commands.map(TraceText.text).joined(separator: ", ")
             let reports = turn.reports.map(TraceText.text).joined(separator: ", ")
-            return "\(who(turn.node, simulation)) disk: \(commands) -> \(reports)"
+            return "\(nodeLabel(turn.node, simulation)) disk: \(commands) -> \(reports)"
         case .checkpointTurn(let turn):
             let commands = turn.commands.map(TraceText.text).joined(separator: ", ")
             let reports = turn.reports.map(TraceText.text).joined(separator: ", ")
-            return "\(who(turn.node, simulation)) checkpoint: \(commands) -> \(reports)"
+            return "\(nodeLabel(turn.node, simulation)) checkpoint: \(commands) -> \(reports)"
         case .invoked(let number):
             let operation = simulation.operations[number]
             return "c\(operation.client) #\(number) to n\(operation.node + 1): "
@@ -101,7 +102,7 @@ public final class TraceLines: Observer {
         }
     }
 
-    private static func who(_ node: Int, _ simulation: Simulation) -> String {
+    private static func nodeLabel(_ node: Int, _ simulation: Simulation) -> String {
         guard let raft = simulation.nodes[node].core?.replica.raft else { return "n\(node + 1)" }
         let role =
             switch raft.role {

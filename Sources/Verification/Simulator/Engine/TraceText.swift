@@ -10,8 +10,11 @@ import WAL
 import Wire
 
 enum TraceText {
-    static func text(_ transit: Transit) -> String {
-        "\(transit.kind.rawValue) \(transit.number) from n\(transit.from + 1) to n\(transit.to + 1)"
+    static func text(_ transmission: Transmission) -> String {
+        """
+        \(transmission.kind.rawValue) \(transmission.number) from n\(transmission.from + 1) to \
+        n\(transmission.to + 1)
+        """
     }
 
     static func text(_ event: NodeEvent) -> String {
@@ -22,8 +25,8 @@ enum TraceText {
         case .transferLeadership(let target): "transfer to \(target.map { "n\($0)" } ?? "anyone")"
         case .peerRequest(_, let envelope, _):
             ">n\(envelope.from).\(envelope.batch)\(text(envelope.messages))"
-        case .peerRequestGone: "!request connection closed"
-        case .peerAnswered(let peer, let batch, let envelope):
+        case .peerRequestClosed: "!request connection closed"
+        case .peerResponded(let peer, let batch, let envelope):
             "<n\(peer).\(batch)\(text(envelope?.messages ?? []))"
         case .peerFailed(let peer, let batch, let reached):
             "!n\(peer).\(batch) failed\(reached ? "" : ", never arrived")"
@@ -42,7 +45,7 @@ enum TraceText {
         case .log(let command): text(command)
         case .checkpoint(let command): text(command)
         case .post(let envelope): "request n\(envelope.to).\(envelope.batch)\(text(envelope.messages))"
-        case .answer(_, let envelope, _): "respond n\(envelope.to)\(text(envelope.messages))"
+        case .respond(_, let envelope, _): "respond n\(envelope.to)\(text(envelope.messages))"
         case .fetch(let id, let reference, let source): "fetch \(id): \(reference.position) from n\(source)"
         case .cancelFetch(let id): "cancel fetch \(id)"
         case .consistency(.hash(_, let round)): "hash \(round.index)"
@@ -54,10 +57,10 @@ enum TraceText {
 
     private static func text(_ effect: ReplicaEffect) -> String {
         switch effect {
-        case .answered(let token, _, let outcome): "#\(token) \(text(outcome))"
-        case .refused(let token, _, let refusal): "#\(token) rejected: \(refusal)"
+        case .applied(let token, _, let outcome): "#\(token) \(text(outcome))"
+        case .rejected(let token, _, let rejection): "#\(token) rejected: \(rejection)"
         case .readable(let token): "#\(token) readable"
-        case .readRefused(let token, let refusal): "#\(token) read rejected: \(refusal)"
+        case .readRejected(let token, let rejection): "#\(token) read rejected: \(rejection)"
         case .transition(let transition):
             "\(transition.from) to \(transition.to), term \(transition.term): \(transition.reason)"
         case .transferEnded(let target, let outcome):
@@ -66,7 +69,7 @@ enum TraceText {
         case .changed(let row): "changed: \(row)"
         case .stepped(let step): "transition: \(step)"
         case .replaced: "the state was replaced"
-        case .announced(let id, let said): "\(id) broadcasts \(said.body.count) bytes"
+        case .announced(let id, let announcement): "\(id) broadcasts \(announcement.body.count) bytes"
         case .messageEnded(let number, let wasTaken): "message \(number) \(wasTaken ? "taken" : "expired")"
         case .deliver(let note): "message for \(note.recipient)"
         case .traced(let id, _, let peer, _): "traced write \(id) from \(peer)"
@@ -78,8 +81,8 @@ enum TraceText {
         switch command {
         case .persist(let persist): text(persist)
         case .read(let replicate): "read \(replicate.range.lowerBound)..<\(replicate.range.upperBound)"
-        case .show: "show"
-        case .cut(let below, _): "compact below \(below)"
+        case .inspect: "show"
+        case .compact(let below, _): "compact below \(below)"
         case .stop: "stop"
         }
     }
@@ -104,8 +107,8 @@ enum TraceText {
         switch report {
         case .persisted(let sequence, _): "persisted \(sequence)"
         case .read(let replicate, let entries): "read \(entries.count) from \(replicate.range.lowerBound)"
-        case .shown: "shown"
-        case .cut(_, let first): "compacted, begins at \(first)"
+        case .inspected: "shown"
+        case .compact(_, let first): "compacted, begins at \(first)"
         case .size(let bytes): "log of \(bytes) bytes"
         case .storage(let isShort): isShort ? "DISK FULL" : "disk has free space"
         }
@@ -114,7 +117,7 @@ enum TraceText {
     static func text(_ command: CheckpointCommand) -> String {
         switch command {
         case .write(_, let reference): "write checkpoint \(reference.position)"
-        case .giveUp: "abort checkpoint"
+        case .abort: "abort checkpoint"
         case .serve(_, let position, let offset, _): "serve \(position) at \(offset)"
         case .beginReceiving(let reference): "begin receiving \(reference.position)"
         case .receive(_, let offset, let bytes, let isLast):
@@ -145,9 +148,9 @@ enum TraceText {
         switch message {
         case .consensus(let message): text(message)
         case .forward(let forward): "forward:\(forward.commands.count)@\(forward.term)"
-        case .forwardRefused(let refusal): "forwardRefused:\(refusal.requests.count) \(refusal.reason)"
+        case .forwardRejected(let rejection): "forwardRefused:\(rejection.requests.count) \(rejection.reason)"
         case .transfer(let target): "transfer:\(target.map { "n\($0)" } ?? "anyone")"
-        case .note: "note"
+        case .inbox: "note"
         case .digest(let message): "digest \(message.summary)"
         }
     }
@@ -191,7 +194,7 @@ extension TraceText {
         case .get(let key, let isStale): "get \(text(key))\(isStale ? " (stale)" : "")"
         case .range(let range, let limit, let isStale):
             "range \(text(range.start))…, limit \(limit)\(isStale ? " (stale)" : "")"
-        case .evaluate(let transaction): "evaluate: \(transaction.recorded.words)"
+        case .evaluate(let transaction): "evaluate: \(transaction.recorded.summary)"
         }
     }
 
@@ -212,7 +215,7 @@ extension TraceText {
         case .coordinate(let command): "\(command)"
         case .typed(let type, let operation): "\(text(operation)) as \(type)"
         case .fenced(let fences, let operation): "\(text(operation)) fenced by \(fences)"
-        case .transaction(let transaction): transaction.recorded.words
+        case .transaction(let transaction): transaction.recorded.summary
         }
     }
 
@@ -224,10 +227,10 @@ extension TraceText {
         case .batch(let results, let revision): "batch of \(results.count) at \(revision)"
         case .compacted(let revision): "compacted \(revision)"
         case .transaction(let outcome, let revision):
-            "\(outcome.succeeded ? "then" : "else") at \(revision): \(outcome.recorded(upTo: nil).words)"
+            "\(outcome.succeeded ? "then" : "else") at \(revision): \(outcome.recorded(upTo: nil).summary)"
         case .replayed(let outcome, let original): "replay of \(original): \(text(outcome))"
         case .coordinated(let outcome): "\(outcome)"
-        case .refused(let refusal): "rejected by the store: \(refusal)"
+        case .rejected(let rejection): "rejected by the store: \(rejection)"
         }
     }
 

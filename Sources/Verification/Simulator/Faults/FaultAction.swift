@@ -37,7 +37,7 @@ public enum Partition: Sendable, Equatable, CustomStringConvertible {
     /// Two halves that are cut off from each other, while this node reaches both.
     case bridge(Int, UInt64)
     /// A node and the one at this offset from it reach only each other.
-    case duo(Target, Int)
+    case isolatePair(Target, Int)
     /// Only the link between two nodes is cut; with `oneWay`, in one direction.
     case pair(Int, Int, oneWay: Bool)
     /// Each node reaches only its neighbours on a ring, which form a majority together with it.
@@ -54,7 +54,8 @@ public enum Partition: Sendable, Equatable, CustomStringConvertible {
         case .isolate(let target, true, _): return "\(target) cannot send"
         case .halves(let mask, let oneWay): return "\(list(mask)) \(oneWay ? "-/->" : "|") the others"
         case .bridge(let node, let mask): return "\(list(mask)) | n\(node + 1) reaches all | the others"
-        case .duo(let target, let offset): return "\(target) and the node at offset \(offset) | the others"
+        case .isolatePair(let target, let offset):
+            return "\(target) and the node at offset \(offset) | the others"
         case .pair(let a, let b, let oneWay): return "n\(a + 1) \(oneWay ? "-/->" : "|") n\(b + 1)"
         case .ring: return "each node reaches only its neighbours on a ring"
         }
@@ -68,7 +69,7 @@ public enum FaultAction: Sendable, Equatable {
     /// Cuts the power; unsynced data is lost, kept, torn or garbled. The node restarts when the fault ends.
     case powerCut(Target)
     /// Kills the process or cuts the power during a disk operation, after `operations` others.
-    case dieAtOperation(Target, operations: Int, power: Bool)
+    case crashAtOperation(Target, operations: Int, power: Bool)
     /// Pauses the process, while its sockets keep filling.
     case pause(Target)
     /// Stalls the log thread, while the event loop keeps running.
@@ -85,7 +86,7 @@ public enum FaultAction: Sendable, Equatable {
     case damage(Target, Damage)
     /// Steps the wall clock. If the fault has a duration, the step is undone at its end; otherwise it is
     /// permanent.
-    case stepWall(Target, milliseconds: Int)
+    case stepWallClock(Target, milliseconds: Int)
     /// Makes the monotonic clock run fast by this many parts per million, or slow if negative.
     case drift(Target, millionths: Int)
     /// An operator asks a node to transfer leadership to a given node, or to the most up-to-date one.
@@ -93,7 +94,7 @@ public enum FaultAction: Sendable, Equatable {
     /// Links are cut.
     case partition(Partition)
     /// Links are repeatedly cut and restored.
-    case flapping(Partition, period: Instant.Span)
+    case flapping(Partition, period: Instant.TimeAmount)
     /// Holds back all messages from one node to another, and delivers them together when the fault ends.
     case clog(from: Int, to: Int)
     /// All connections between two nodes break.
@@ -101,25 +102,25 @@ public enum FaultAction: Sendable, Equatable {
     /// Messages are lost at this rate per million.
     case loss(perMillion: Int)
     /// All messages are delayed by about this much.
-    case delay(Instant.Span)
+    case delay(Instant.TimeAmount)
     /// Clients can't reach this node; the other nodes can.
-    case cutClients(Target)
+    case partitionClients(Target)
     /// Requests between nodes are delivered a second time after this delay.
-    case repeats(after: Instant.Span)
+    case duplicateRequests(after: Instant.TimeAmount)
     /// Clients send requests `factor` times as often, all to one node if a target is given. With `impatient`,
     /// they use a short timeout.
-    case rush(factor: Int, impatient: Bool, Target?)
+    case loadSpike(factor: Int, impatient: Bool, Target?)
     /// The disk is lost. The node restarts with an empty one when the fault ends.
     case loseDisk(Target)
     /// The disk is copied, and replaced by that copy when the fault ends.
-    case putBack(Target)
+    case restoreOldDisk(Target)
     /// Two machines lose power and try to start with each other's disks. They get their own disks back when
     /// the fault ends.
     case swapDisks(Int, Int)
     /// Limits the machine's bandwidth to `rate` bytes per second in each direction.
-    case thinLine(Target, rate: Int)
+    case lowBandwidth(Target, rate: Int)
     /// Limits the machine's free memory to `left` bytes.
-    case littleMemory(Target, left: Int)
+    case lowMemory(Target, left: Int)
     /// A member runs the first release, so nodes that start from now on must use its formats.
     case oldRelease
 
@@ -161,7 +162,7 @@ extension FaultAction: CustomStringConvertible {
         switch self {
         case .kill(let target): "kill \(target)"
         case .powerCut(let target): "power cut of \(target)"
-        case .dieAtOperation(let target, let count, let power):
+        case .crashAtOperation(let target, let count, let power):
             "\(power ? "power cut" : "kill") of \(target) after \(count) more disk operations"
         case .pause(let target): "pause \(target)"
         case .stallDisk(let target): "disk thread of \(target) stalls"
@@ -171,10 +172,10 @@ extension FaultAction: CustomStringConvertible {
         case .diskError(let target, let fault, let skipping):
             "\(fault) on \(target) after \(skipping) operations"
         case .damage(let target, let damage): "\(damage) on \(target)"
-        case .stepWall(let target, let amount): "wall clock of \(target) jumps by \(amount) ms"
+        case .stepWallClock(let target, let amount): "wall clock of \(target) jumps by \(amount) ms"
         case .drift(let target, let amount): "clock of \(target) runs \(amount) ppm fast"
-        case .transfer(let node, let asked):
-            "ask \(asked) to transfer leadership to \(node.map { "n\($0 + 1)" } ?? "anyone")"
+        case .transfer(let node, let requested):
+            "ask \(requested) to transfer leadership to \(node.map { "n\($0 + 1)" } ?? "anyone")"
         case .partition(let partition): "partition: \(partition)"
         case .flapping(let partition, let period):
             "partition that flaps every \(period.milliseconds) ms: \(partition)"
@@ -182,16 +183,16 @@ extension FaultAction: CustomStringConvertible {
         case .reset(let a, let b): "connections between n\(a + 1) and n\(b + 1) break"
         case .loss(let rate): "\(rate) messages per million lost"
         case .delay(let span): "all messages delayed by about \(span.milliseconds) ms"
-        case .cutClients(let target): "clients cut off from \(target)"
-        case .repeats(let span): "all requests duplicated after \(span.milliseconds) ms"
-        case .rush(let factor, let impatient, let target):
+        case .partitionClients(let target): "clients cut off from \(target)"
+        case .duplicateRequests(let span): "all requests duplicated after \(span.milliseconds) ms"
+        case .loadSpike(let factor, let impatient, let target):
             "clients call \(target.map { "\($0) " } ?? "")\(factor) times as often"
                 + (impatient ? ", with a short timeout" : "")
         case .loseDisk(let target): "disk of \(target) lost"
-        case .putBack(let target): "disk of \(target) copied, and restored from the copy at the end"
+        case .restoreOldDisk(let target): "disk of \(target) copied, and restored from the copy at the end"
         case .swapDisks(let a, let b): "disks of n\(a + 1) and n\(b + 1) swapped"
-        case .thinLine(let target, let rate): "bandwidth of \(target) limited to \(rate) bytes per second"
-        case .littleMemory(let target, let left): "memory of \(target) has only \(left) bytes free"
+        case .lowBandwidth(let target, let rate): "bandwidth of \(target) limited to \(rate) bytes per second"
+        case .lowMemory(let target, let left): "memory of \(target) has only \(left) bytes free"
         case .oldRelease: "a member runs the first release"
         }
     }
@@ -202,7 +203,7 @@ extension FaultAction: CustomStringConvertible {
         case .kill(.all), .powerCut(.all), .kill(.several), .powerCut(.several): "mass crash"
         case .kill: "kill"
         case .powerCut: "power cut"
-        case .dieAtOperation: "crash at disk operation"
+        case .crashAtOperation: "crash at disk operation"
         case .pause: "pause"
         case .stallDisk: "disk thread stall"
         case .stallLoop: "node loop stall"
@@ -210,7 +211,7 @@ extension FaultAction: CustomStringConvertible {
         case .diskFull: "full disk"
         case .diskError: "disk error"
         case .damage: "damage"
-        case .stepWall: "wall clock step"
+        case .stepWallClock: "wall clock step"
         case .drift: "drift"
         case .transfer: "transfer"
         case .partition: "partition"
@@ -219,14 +220,14 @@ extension FaultAction: CustomStringConvertible {
         case .reset: "reset"
         case .loss: "loss"
         case .delay: "delay"
-        case .cutClients: "clients cut off"
-        case .repeats: "repeats"
-        case .rush: "rush"
+        case .partitionClients: "clients cut off"
+        case .duplicateRequests: "repeats"
+        case .loadSpike: "rush"
         case .loseDisk: "lost disk"
-        case .putBack: "older copy"
+        case .restoreOldDisk: "older copy"
         case .swapDisks: "swapped disks"
-        case .thinLine: "low bandwidth"
-        case .littleMemory: "low memory"
+        case .lowBandwidth: "low bandwidth"
+        case .lowMemory: "low memory"
         case .oldRelease: "old release"
         }
     }
@@ -239,14 +240,14 @@ public struct PlannedFault: Sendable, Equatable, CustomStringConvertible {
     /// The start time.
     public var at: Instant
     /// The duration; zero if not applicable.
-    public var lasts: Instant.Span
+    public var duration: Instant.TimeAmount
     /// The fault to inject.
     public var action: FaultAction
 
     /// As in `[12] 3.250 s, for 1.500 s: pause the leader`.
     public var description: String {
-        let duration = lasts > .zero ? ", for \(seconds(lasts.nanoseconds)) s" : ""
-        return "[\(number)] \(seconds(at.nanoseconds)) s\(duration): \(action)"
+        let durationText = duration > .zero ? ", for \(seconds(duration.nanoseconds)) s" : ""
+        return "[\(number)] \(seconds(at.nanoseconds)) s\(durationText): \(action)"
     }
 }
 

@@ -10,9 +10,9 @@ public struct Plan: Sendable {
     /// The initial number of nodes, all of which are voters.
     public let nodeCount: Int
     /// The number of nodes that may join while the cluster runs.
-    public internal(set) var newcomers = 0
+    public internal(set) var joiningCount = 0
     /// The duration of the safety phase. After it the faults end, and the cluster must make progress.
-    public internal(set) var safety: Instant.Span
+    public internal(set) var safety: Instant.TimeAmount
     /// The fault families that are enabled.
     public internal(set) var families: [FaultFamily] = []
     /// The nodes' limits.
@@ -31,17 +31,17 @@ public struct Plan: Sendable {
     public internal(set) var faults: [PlannedFault] = []
     /// The nodes whose durable data may be damaged. They are a minority, so for all acknowledged data a
     /// majority has a copy that is either intact or known to be damaged.
-    public internal(set) var fragile: [Int] = []
+    public internal(set) var damageableNodes: [Int] = []
     /// The nodes that are healed after the safety phase: at least a majority. The others keep their faults.
-    public internal(set) var core: [Int] = []
+    public internal(set) var healthyNodes: [Int] = []
     /// Whether a leadership transfer is tested after the cluster has recovered.
     public internal(set) var endsWithTransfer = false
     /// Whether cutting one link is tested after the cluster has recovered.
-    public internal(set) var endsWithCut = false
+    public internal(set) var endsWithLinkCut = false
     /// The fault that hits one machine after the cluster has recovered.
-    public internal(set) var ordeal: Ordeal?
+    public internal(set) var machineFault: MachineFault?
     /// The membership changes, in time order. Most runs have none.
-    public internal(set) var members: [PlannedMembers] = []
+    public internal(set) var members: [PlannedMembershipChange] = []
     /// The reduction that was applied.
     public internal(set) var reduction = Reduction()
 
@@ -61,11 +61,12 @@ public struct Plan: Sendable {
     ///
     /// - Parameter nodes: the number of nodes, at most 64; nil for the profile's default.
     public init(seed: UInt64, profile: Profile, nodes: Int? = nil, reduction: Reduction = Reduction()) {
-        var random = SeededGenerator(seed: seed ^ fnv1a(profile.rawValue.utf8))
+        var random = SeededRandom(seed: seed ^ fnv1a(profile.rawValue.utf8))
         // Usually the profile's node count, but some bugs only appear with an even number of nodes.
         let drawn = [3, 4][random.below(2)]
-        let isOther = (profile == .std && random.chance(250_000)) || (profile == .members && random.coin())
-        let usual = profile == .scarce && random.coin() ? 3 : profile.nodeCount
+        let isOther =
+            (profile == .std && random.happens(250_000)) || (profile == .members && random.coinFlip())
+        let usual = profile == .scarce && random.coinFlip() ? 3 : profile.nodeCount
         let count = min(64, max(1, nodes ?? (isOther ? drawn : usual)))
         self.seed = seed
         self.profile = profile
@@ -74,12 +75,12 @@ public struct Plan: Sendable {
         seeds = Seeds(
             network: random.next(), disks: random.next(), clocks: random.next(), clients: random.next(),
             faults: random.next(), nodes: random.next())
-        drawNewcomers()
-        var draw = PlanDrawing(
+        drawJoiningCount()
+        var generator = PlanGenerator(
             swarm: random.split(), network: random.split(), machines: random.split(),
             clients: random.split(), faults: random.split(), knobs: random.split(),
             coordination: random.split())
-        draw.fill(&self)
+        generator.fill(&self)
         drawMembers()
         self.reduction = reduction
         reduction.apply(to: &self)
@@ -87,7 +88,7 @@ public struct Plan: Sendable {
 
     /// A human-readable description, as lines.
     public var description: [String] {
-        let joining: String = newcomers > 0 ? "\(newcomers) may join, " : ""
+        let joining: String = joiningCount > 0 ? "\(joiningCount) may join, " : ""
         let kinds: String = families.isEmpty ? "none" : families.map(\.rawValue).joined(separator: " ")
         var lines: [String] = [
             "seed 0x\(hexadecimal(seed, digits: 16)), profile \(profile.rawValue), \(nodeCount) nodes, "
@@ -98,16 +99,16 @@ public struct Plan: Sendable {
             "leases, locks, queues: \(coordination)",
         ]
         lines += clients.map { "  \($0)" }
-        if !knobs.notes.isEmpty {
-            lines.append("small limits: " + knobs.notes.map(\.text).joined(separator: ", "))
+        if !knobs.overrides.isEmpty {
+            lines.append("small limits: " + knobs.overrides.map(\.text).joined(separator: ", "))
         }
-        if !fragile.isEmpty { lines.append("damage only on: \(names(of: fragile))") }
-        let lazy: [Int] = machines.indices.filter { machines[$0].isLazy }
+        if !damageableNodes.isEmpty { lines.append("damage only on: \(names(of: damageableNodes))") }
+        let lazy: [Int] = machines.indices.filter { machines[$0].checkpointsRarely }
         if !lazy.isEmpty { lines.append("few checkpoints on: \(names(of: lazy))") }
         let transfer: String = endsWithTransfer ? ", then a transfer" : ""
-        let cut: String = endsWithCut ? ", then a link cut" : ""
-        lines.append("healed at the end: \(names(of: core))\(transfer)\(cut)")
-        if let ordeal { lines.append("then: \(ordeal)") }
+        let cut: String = endsWithLinkCut ? ", then a link cut" : ""
+        lines.append("healed at the end: \(names(of: healthyNodes))\(transfer)\(cut)")
+        if let machineFault { lines.append("then: \(machineFault)") }
         if !members.isEmpty { lines.append("membership changes: \(members.count)") }
         lines += members.map { "  \($0)" }
         lines.append("faults: \(faults.count)")
@@ -121,9 +122,9 @@ public struct Plan: Sendable {
 /// The behaviour of links when no planned fault affects them.
 public struct NetworkPlan: Sendable, CustomStringConvertible {
     /// The minimum delay of a message.
-    public internal(set) var least = Instant.Span.microseconds(60)
+    public internal(set) var minDelay = Instant.TimeAmount.microseconds(60)
     /// The mean delay beyond the minimum.
-    public internal(set) var mean = Instant.Span.microseconds(60)
+    public internal(set) var meanExtraDelay = Instant.TimeAmount.microseconds(60)
     /// Messages per million that take fifty times as long.
     public internal(set) var heavyTail = 0
     /// Messages per million that are lost.
@@ -141,24 +142,24 @@ public struct NetworkPlan: Sendable, CustomStringConvertible {
 
     /// A one-line description.
     public var description: String {
-        "delay \(least.microseconds)+\(mean.microseconds) us, heavy tail \(heavyTail), loss \(loss), "
-            + "duplicates \(duplicates), breaks \(breaks), corruption \(corruption), fetch failures "
-            + "\(fetchFailures) per million\(reorders ? ", reorders" : "")"
+        "delay \(minDelay.microseconds)+\(meanExtraDelay.microseconds) us, heavy tail \(heavyTail), loss "
+            + "\(loss), duplicates \(duplicates), breaks \(breaks), corruption \(corruption), fetch "
+            + "failures \(fetchFailures) per million\(reorders ? ", reorders" : "")"
     }
 }
 
 /// The characteristics of a node's machine.
 public struct MachinePlan: Sendable {
     /// The fixed cost of an event loop turn.
-    public internal(set) var turn = Instant.Span.microseconds(15)
+    public internal(set) var turn = Instant.TimeAmount.microseconds(15)
     /// The cost of each event in a turn.
-    public internal(set) var event = Instant.Span.microseconds(4)
+    public internal(set) var event = Instant.TimeAmount.microseconds(4)
     /// The latency of a sync.
-    public internal(set) var sync = Instant.Span.microseconds(400)
+    public internal(set) var sync = Instant.TimeAmount.microseconds(400)
     /// How long a process takes to start.
-    public internal(set) var start = Instant.Span.milliseconds(20)
+    public internal(set) var start = Instant.TimeAmount.milliseconds(20)
     /// Whether the node writes checkpoints as rarely as in production.
-    public internal(set) var isLazy = false
+    public internal(set) var checkpointsRarely = false
     /// How far the wall clock is ahead, in milliseconds.
     public internal(set) var wallOffset = 0
     /// How fast the clock runs, in parts per million.

@@ -26,7 +26,7 @@ public enum Profile: String, CaseIterable, Sendable {
     }
 
     /// The duration of the safety phase.
-    var safety: Instant.Span {
+    var safety: Instant.TimeAmount {
         switch self {
         case .lite: .seconds(12)
         case .std, .members: .seconds(48)
@@ -45,7 +45,7 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    var faultsOfAKind: Int {
+    var maxFaultsPerFamily: Int {
         switch self {
         case .lite: 8
         case .scarce: 5
@@ -55,7 +55,7 @@ public enum Profile: String, CaseIterable, Sendable {
     }
 
     /// The maximum duration of a crash, pause or partition.
-    var longest: Instant.Span {
+    var maxFaultDuration: Instant.TimeAmount {
         switch self {
         case .lite: .seconds(5)
         case .std, .members, .long: .seconds(20)

@@ -12,7 +12,7 @@ public struct Reduction: Sendable, Equatable, CustomStringConvertible {
     /// Whether the links' background faults are disabled.
     public var plainNetwork = false
     /// When the faults end; nil if as planned.
-    public var safety: Instant.Span?
+    public var safety: Instant.TimeAmount?
 
     /// Creates a reduction that removes nothing.
     public init() {}
@@ -63,12 +63,12 @@ public struct Reduction: Sendable, Equatable, CustomStringConvertible {
 
     private static func ranges(_ numbers: [Int]) -> String {
         var parts: [String] = []
-        var place = 0
-        while place < numbers.count {
-            var end = place
+        var index = 0
+        while index < numbers.count {
+            var end = index
             while end + 1 < numbers.count, numbers[end + 1] == numbers[end] + 1 { end += 1 }
-            parts.append(end > place ? "\(numbers[place])-\(numbers[end])" : "\(numbers[place])")
-            place = end + 1
+            parts.append(end > index ? "\(numbers[index])-\(numbers[end])" : "\(numbers[index])")
+            index = end + 1
         }
         return parts.joined(separator: ",")
     }

@@ -12,7 +12,7 @@ extension Plan {
     public var comparesStates: Bool { seed % 4 == 0 }
 
     /// A short interval, so that many rounds overlap with faults.
-    var digestInterval: Instant.Span? { comparesStates ? .milliseconds(300) : nil }
+    var digestInterval: Instant.TimeAmount? { comparesStates ? .milliseconds(300) : nil }
 }
 
 extension Simulation {
@@ -20,7 +20,7 @@ extension Simulation {
     /// member, the interval, and another such round.
     private static var detectionLimit: Int64 { 15_000_000_000 }
 
-    func carryOut(_ effect: ConsistencyEffect, _ node: SimulatedNode) {
+    func perform(_ effect: ConsistencyEffect, _ node: SimulatedNode) {
         guard case .hash(let keyspace, let round) = effect else { return }
         var hasher = KeyspaceHasher(keyspace)
         node.inbox.append(.event(.hashed(round, hasher.finish())))
@@ -28,35 +28,35 @@ extension Simulation {
 
     /// Corrupts the state of the leader or another member. Returns false if the run has no such check.
     func beginDivergence() -> Bool {
-        guard plan.comparesStates, !progress.tried.contains(.divergence), let leader,
-            leader.core?.canCompareStates == true, core.count > 1,
-            core.allSatisfy({ nodes[$0].core?.canCompareStates == true })
+        guard plan.comparesStates, !progress.startedChecks.contains(.divergence), let leader,
+            leader.core?.canCompareStates == true, healthyNodes.count > 1,
+            healthyNodes.allSatisfy({ nodes[$0].core?.canCompareStates == true })
         else { return false }
-        let victim = leader.random.coin() ? leader : nodes[leader.random.pick(core)]
+        let victim = leader.random.coinFlip() ? leader : nodes[leader.random.pick(healthyNodes)]
         victim.hasDiverged = true
         victim.core?.injectDivergence(1)
-        progress.tried.append(.divergence)
-        progress.trial = Trial(kind: .divergence, leader: victim.index, at: time)
+        progress.startedChecks.append(.divergence)
+        progress.check = FinalCheck(kind: .divergence, leader: victim.index, at: time)
         return true
     }
 
     /// V9: if the other nodes are a majority, the diverged replica must go out of service and another node
     /// must lead. Otherwise the mismatch must be reported. This ends the run, because the states differ
     /// permanently.
-    func lookDivergence(_ trial: Trial) {
-        let victim = nodes[trial.leader]
-        let others = core.filter { $0 != victim.index }
-        let isOut = victim.core?.outOfService != nil
+    func checkDivergence(_ check: FinalCheck) {
+        let victim = nodes[check.leader]
+        let others = healthyNodes.filter { $0 != victim.index }
+        let isOutOfService = victim.core?.outOfService != nil
         if others.count > 1, isQuorum(others) {
             // Members without a vote count in the comparison, but can't elect a leader.
-            let canElect = isQuorum(core.filter { nodes[$0].core?.replica.raft.abstains == false })
-            isOver = isOut && (!canElect || leader.map { $0 !== victim } == true)
+            let canElect = isQuorum(healthyNodes.filter { nodes[$0].core?.replica.raft.abstains == false })
+            isOver = isOutOfService && (!canElect || leader.map { $0 !== victim } == true)
         } else {
-            isOver = isOut || victim.core?.consistency.undecided != nil
+            isOver = isOutOfService || victim.core?.consistency.undecided != nil
         }
-        if !isOver, time - trial.at > Self.detectionLimit {
-            let outcome = isOut ? "no other node became leader" : "that was not detected"
-            fail("V9", "the state of n\(victim.index + 1) diverged, and \(outcome): \(states)")
+        if !isOver, time - check.at > Self.detectionLimit {
+            let outcome = isOutOfService ? "no other node became leader" : "that was not detected"
+            fail("V9", "the state of n\(victim.index + 1) diverged, and \(outcome): \(nodeStates)")
         }
     }
 }

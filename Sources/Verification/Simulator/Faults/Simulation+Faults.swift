@@ -7,7 +7,7 @@ import Replication
 import WAL
 
 /// A fault in progress, with the nodes and links that it affects.
-struct RunningFault {
+struct ActiveFault {
     var nodes: [Int]
     var cuts: [Int] = []
     /// Whether a flapping partition is currently cutting its links.
@@ -39,159 +39,164 @@ extension Simulation {
     private func follower(_ offset: Int) -> Int {
         let leader = leader?.index ?? 0
         guard changesMembers else { return (leader + offset) % nodes.count }
-        let others = nodes.filter { $0.isThere && $0.index != leader }
+        let others = nodes.filter { $0.exists && $0.index != leader }
         return others.isEmpty ? leader : others[(leader + offset) % others.count].index
     }
 
     private func target(of action: FaultAction) -> Target? {
         switch action {
-        case .kill(let target), .powerCut(let target), .dieAtOperation(let target, _, _), .pause(let target),
+        case .kill(let target), .powerCut(let target), .crashAtOperation(let target, _, _),
+            .pause(let target),
             .stallDisk(let target), .stallLoop(let target), .slowDisk(let target, _),
             .diskFull(let target, _),
-            .diskError(let target, _, _), .damage(let target, _), .stepWall(let target, _),
-            .drift(let target, _), .cutClients(let target), .transfer(_, let target),
-            .loseDisk(let target), .putBack(let target), .partition(.isolate(let target, _, _)),
-            .partition(.duo(let target, _)), .thinLine(let target, _), .littleMemory(let target, _),
-            .flapping(.isolate(let target, _, _), _), .flapping(.duo(let target, _), _):
+            .diskError(let target, _, _), .damage(let target, _), .stepWallClock(let target, _),
+            .drift(let target, _), .partitionClients(let target), .transfer(_, let target),
+            .loseDisk(let target), .restoreOldDisk(let target), .partition(.isolate(let target, _, _)),
+            .partition(.isolatePair(let target, _)), .lowBandwidth(let target, _), .lowMemory(let target, _),
+            .flapping(.isolate(let target, _, _), _), .flapping(.isolatePair(let target, _), _):
             target
-        case .rush(_, _, let target): target
+        case .loadSpike(_, _, let target): target
         case .oldRelease: .all
-        case .partition, .flapping, .clog, .reset, .loss, .delay, .repeats, .swapDisks: nil
+        case .partition, .flapping, .clog, .reset, .loss, .delay, .duplicateRequests, .swapDisks: nil
         }
     }
 
-    func beginFault(_ place: Int) {
+    func beginFault(_ faultIndex: Int) {
         guard phase == .safety else { return }
-        let fault = plan.faults[place]
-        var running = RunningFault(nodes: target(of: fault.action).map(resolve) ?? [])
-        hash.add(place << 16 ^ (running.nodes.first ?? 0))
+        let fault = plan.faults[faultIndex]
+        var active = ActiveFault(nodes: target(of: fault.action).map(resolve) ?? [])
+        hash.add(faultIndex << 16 ^ (active.nodes.first ?? 0))
         statistics.count(fault.action.kind)
-        emit(.fault(index: place, begins: true))
+        emit(.fault(index: faultIndex, begins: true))
         switch fault.action {
         case .partition(let partition):
-            running.cuts = links(of: partition, running.nodes)
-            cut(running.cuts, by: 1)
+            active.cuts = links(of: partition, active.nodes)
+            cut(active.cuts, by: 1)
         case .flapping(let partition, let period):
-            running.cuts = links(of: partition, running.nodes)
-            cut(running.cuts, by: 1)
-            running.isCutting = true
-            queue.add(.flap(Int32(place)), at: time + period.nanoseconds)
+            active.cuts = links(of: partition, active.nodes)
+            cut(active.cuts, by: 1)
+            active.isCutting = true
+            queue.add(.flap(Int32(faultIndex)), at: time + period.nanoseconds)
         case .clog(let from, let to):
-            running.cuts = [network.place(from, to)]
-            network.links[network.place(from, to)].clogs += 1
+            active.cuts = [network.linkIndex(from, to)]
+            network.links[network.linkIndex(from, to)].clogs += 1
         case .reset(let a, let b): reset(a, b)
         case .swapDisks(let a, let b):
-            for index in [a, b] { crash(nodes[index], .power, for: fault.lasts) }
+            for index in [a, b] { crash(nodes[index], .power, for: fault.duration) }
             start(nodes[a], withDiskOf: nodes[b])
             start(nodes[b], withDiskOf: nodes[a])
         case .loss(let rate): network.extraLoss += rate
         case .delay(let span): network.extraDelay = network.extraDelay + span
-        case .repeats(let span): network.extraCopies.append(span)
-        case .rush(let factor, let impatient, _):
-            begin(rush: Rush(factor: factor, isImpatient: impatient, node: running.nodes.first))
+        case .duplicateRequests(let span): network.duplicateDelays.append(span)
+        case .loadSpike(let factor, let impatient, _):
+            begin(loadSpike: LoadSpike(factor: factor, isImpatient: impatient, node: active.nodes.first))
         case .transfer(let target, _):
-            for index in running.nodes { transfer(to: target, asking: nodes[index]) }
+            for index in active.nodes { transfer(to: target, asking: nodes[index]) }
         default:
-            for index in running.nodes { begin(fault, on: nodes[index]) }
+            for index in active.nodes { begin(fault, on: nodes[index]) }
         }
-        runningFaults[place] = running
-        if fault.lasts > .zero { queue.add(.faultEnds(Int32(place)), at: time + fault.lasts.nanoseconds) }
+        activeFaults[faultIndex] = active
+        if fault.duration > .zero {
+            queue.add(.faultEnds(Int32(faultIndex)), at: time + fault.duration.nanoseconds)
+        }
     }
 
     private func begin(_ fault: PlannedFault, on node: SimulatedNode) {
-        let until = time + fault.lasts.nanoseconds
+        let until = time + fault.duration.nanoseconds
         switch fault.action {
-        case .kill: crash(node, .killed, for: fault.lasts)
-        case .powerCut: crash(node, .power, for: fault.lasts)
-        case .dieAtOperation(_, let operations, let power):
+        case .kill: crash(node, .killed, for: fault.duration)
+        case .powerCut: crash(node, .power, for: fault.duration)
+        case .crashAtOperation(_, let operations, let power):
             guard node.isAlive || node.state == .starting else { return }
             node.disk.die(after: operations)
-            node.deathAtDisk = power ? .power : .killed
-            node.restartAfterDiskDeath = fault.lasts
+            node.diskCrashCause = power ? .power : .killed
+            node.restartAfterDiskCrash = fault.duration
         case .pause:
             if pause(node) {
-                queue.add(.resume(node: Int32(node.index), life: Int32(node.life)), at: until)
+                queue.add(.resume(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: until)
             }
         case .stallDisk: node.diskStallsUntil = max(node.diskStallsUntil, until)
         case .stallLoop: node.loopStallsUntil = max(node.loopStallsUntil, until)
         case .slowDisk(_, let factor):
-            node.slownesses.append(factor)
-            node.disk.latency.factor = node.slownesses.max() ?? 1
+            node.diskSlowdowns.append(factor)
+            node.disk.latency.factor = node.diskSlowdowns.max() ?? 1
         case .diskFull(_, let left): node.disk.capacity = node.disk.usedBytes + left
         case .diskError(_, let error, let skipping): node.disk.inject(error, skipping: skipping)
         case .damage(_, let damage): self.damage(node, damage)
-        case .stepWall(_, let amount): node.clock.stepWall(by: amount)
+        case .stepWallClock(_, let amount): node.clock.stepWall(by: amount)
         case .drift(_, let amount): setRate(of: node, amount)
-        case .cutClients: node.clientCuts += 1
+        case .partitionClients: node.clientPartitions += 1
         case .loseDisk:
-            guard mayLose(node) else { return }
+            guard mayLoseDisk(node) else { return }
             loseDisk(node)
-            planStart(node, after: fault.lasts)
-        case .putBack: if mayLose(node) { node.copy = node.disk.snapshot() }
-        case .thinLine(_, let rate): network.limitLine(of: node.index, to: rate)
-        case .littleMemory(_, let left): limitMemory(of: node, toMore: left)
-        case .oldRelease: node.settings.replicaLimits.leastLevel = .first
+            scheduleStart(node, after: fault.duration)
+        case .restoreOldDisk: if mayLoseDisk(node) { node.staleImage = node.disk.snapshot() }
+        case .lowBandwidth(_, let rate): network.limitBandwidth(of: node.index, to: rate)
+        case .lowMemory(_, let left): limitMemory(of: node, toMore: left)
+        case .oldRelease: node.settings.replicaLimits.minLevel = .first
         default: break
         }
     }
 
-    func endFault(_ place: Int) {
-        guard phase == .safety, let running = runningFaults[place] else { return }
-        runningFaults[place] = nil
-        let fault = plan.faults[place]
-        emit(.fault(index: place, begins: false))
+    func endFault(_ faultIndex: Int) {
+        guard phase == .safety, let active = activeFaults[faultIndex] else { return }
+        activeFaults[faultIndex] = nil
+        let fault = plan.faults[faultIndex]
+        emit(.fault(index: faultIndex, begins: false))
         switch fault.action {
-        case .partition: cut(running.cuts, by: -1)
-        case .flapping: if running.isCutting { cut(running.cuts, by: -1) }
+        case .partition: cut(active.cuts, by: -1)
+        case .flapping: if active.isCutting { cut(active.cuts, by: -1) }
         case .clog:
-            for link in running.cuts {
+            for link in active.cuts {
                 network.links[link].clogs -= 1
                 if network.links[link].clogs == 0 { unclog(link) }
             }
         case .loss(let rate): network.extraLoss -= rate
         case .delay(let span): network.extraDelay = network.extraDelay - span
-        case .repeats(let span):
-            if let place = network.extraCopies.firstIndex(of: span) { network.extraCopies.remove(at: place) }
-        case .rush(let factor, let impatient, _):
-            end(rush: Rush(factor: factor, isImpatient: impatient, node: running.nodes.first))
+        case .duplicateRequests(let span):
+            if let faultIndex = network.duplicateDelays.firstIndex(of: span) {
+                network.duplicateDelays.remove(at: faultIndex)
+            }
+        case .loadSpike(let factor, let impatient, _):
+            end(loadSpike: LoadSpike(factor: factor, isImpatient: impatient, node: active.nodes.first))
         default:
-            for index in running.nodes { end(fault, on: nodes[index]) }
+            for index in active.nodes { end(fault, on: nodes[index]) }
         }
     }
 
     private func end(_ fault: PlannedFault, on node: SimulatedNode) {
         switch fault.action {
         case .slowDisk(_, let factor):
-            if let place = node.slownesses.firstIndex(of: factor) { node.slownesses.remove(at: place) }
-            node.disk.latency.factor = node.slownesses.max() ?? 1
+            if let index = node.diskSlowdowns.firstIndex(of: factor) { node.diskSlowdowns.remove(at: index) }
+            node.disk.latency.factor = node.diskSlowdowns.max() ?? 1
         case .diskFull: node.disk.capacity = .max
         case .diskError: node.disk.cancelInjections()
         case .drift: setRate(of: node, node.machine.drift)
-        case .cutClients: node.clientCuts -= 1
-        case .stepWall(_, let amount): if fault.lasts > .zero { node.clock.stepWall(by: -amount) }
-        case .putBack: putBack(node)
-        case .thinLine: network.limitLine(of: node.index, to: nil)
-        case .littleMemory: limitMemory(of: node, toMore: nil)
+        case .partitionClients: node.clientPartitions -= 1
+        case .stepWallClock(_, let amount): if fault.duration > .zero { node.clock.stepWall(by: -amount) }
+        case .restoreOldDisk: restoreOldDisk(node)
+        case .lowBandwidth: network.limitBandwidth(of: node.index, to: nil)
+        case .lowMemory: limitMemory(of: node, toMore: nil)
         default: break
         }
     }
 
-    func flap(_ place: Int) {
-        guard phase == .safety, var running = runningFaults[place],
-            case .flapping(_, let period) = plan.faults[place].action
+    func flap(_ faultIndex: Int) {
+        guard phase == .safety, var active = activeFaults[faultIndex],
+            case .flapping(_, let period) = plan.faults[faultIndex].action
         else { return }
-        running.isCutting.toggle()
-        cut(running.cuts, by: running.isCutting ? 1 : -1)
-        runningFaults[place] = running
-        queue.add(.flap(Int32(place)), at: time + period.nanoseconds)
+        active.isCutting.toggle()
+        cut(active.cuts, by: active.isCutting ? 1 : -1)
+        activeFaults[faultIndex] = active
+        queue.add(.flap(Int32(faultIndex)), at: time + period.nanoseconds)
     }
 
     // MARK: - Individual faults
 
-    private func crash(_ node: SimulatedNode, _ death: Death, for span: Instant.Span) {
+    private func crash(_ node: SimulatedNode, _ cause: ExitCause, for span: Instant.TimeAmount) {
         guard node.isAlive || node.state == .starting else { return }
-        die(node, death)
-        planStart(node, after: span)
+        terminate(node, cause)
+        scheduleStart(node, after: span)
     }
 
     private func transfer(to target: Int?, asking node: SimulatedNode) {
@@ -209,16 +214,16 @@ extension Simulation {
     }
 
     private func damage(_ node: SimulatedNode, _ damage: FaultAction.Damage) {
-        guard plan.fragile.contains(node.index) else { return }
-        node.isInjured = true
-        node.isEmptied = false
-        if damage.isSilent { node.isSilentlyInjured = true }
+        guard plan.damageableNodes.contains(node.index) else { return }
+        node.hasDiskDamage = true
+        node.isDiskReplaced = false
+        if damage.isSilent { node.hasUndetectableDamage = true }
         switch damage {
         case .rotNewestSegment: rotNewestSegment(of: node)
         case .rotNewestCheckpoint: flipBit(in: node.disk.paths(ending: ".checkpoint").last, of: node)
         case .rotOldSegment: rotOldSegment(of: node)
-        case .rotCheckpoint: node.disk.rot(.checkpoints, using: &node.random)
-        case .unreadableCheckpoint: node.disk.spoil(.checkpoints, using: &node.random)
+        case .rotCheckpoint: node.disk.flipRandomBit(.checkpoints, using: &node.random)
+        case .unreadableCheckpoint: node.disk.makeSectorUnreadable(.checkpoints, using: &node.random)
         case .misdirectedWrite: node.disk.inject(.misdirectedWrite, in: .segments)
         case .lostWrite: node.disk.inject(.lostWrite, in: .segments)
         case .flippedRead: node.disk.inject(.flippedRead, in: .segments)
@@ -242,8 +247,8 @@ extension Simulation {
             let bytes = node.disk.contents(last.path), last.offset <= bytes.count
         else { return }
         let drawn = node.random.number(in: header...last.offset - 1)
-        guard let place = (drawn..<last.offset).first(where: { bytes[$0] != 0 }) else { return }
-        node.disk.flip(bit: node.random.below(8), ofByte: place, in: last.path)
+        guard let offset = (drawn..<last.offset).first(where: { bytes[$0] != 0 }) else { return }
+        node.disk.flip(bit: node.random.below(8), ofByte: offset, in: last.path)
     }
 
     private func flipBit(in path: String?, of node: SimulatedNode) {
@@ -251,19 +256,19 @@ extension Simulation {
         node.disk.flip(bit: node.random.below(8), ofByte: node.random.below(count), in: path)
     }
 
-    private func mayLose(_ node: SimulatedNode) -> Bool {
-        plan.fragile.contains(node.index) && !node.isLost && node.hasBegun
-            && (!node.isNewcomer || node.core != nil)
+    private func mayLoseDisk(_ node: SimulatedNode) -> Bool {
+        plan.damageableNodes.contains(node.index) && !node.isLost && node.hasStartedBefore
+            && (!node.joinsLater || node.core != nil)
     }
 
     /// Restores the disk from its older image, and restarts the node.
-    private func putBack(_ node: SimulatedNode) {
-        guard let copy = node.copy, mayLose(node) else { return }
-        node.copy = nil
-        die(node, .power)
+    private func restoreOldDisk(_ node: SimulatedNode) {
+        guard let copy = node.staleImage, mayLoseDisk(node) else { return }
+        node.staleImage = nil
+        terminate(node, .power)
         node.disk.restore(copy)
-        noteLoss(of: node)
-        planStart(node, after: .milliseconds(10))
+        recordDataLoss(of: node)
+        scheduleStart(node, after: .milliseconds(10))
     }
 
     // MARK: - Links
@@ -277,7 +282,7 @@ extension Simulation {
         var cuts: [Int] = []
         for from in nodes.indices {
             for to in nodes.indices where to != from && isCut(by: partition, resolved.first ?? 0, from, to) {
-                cuts.append(network.place(from, to))
+                cuts.append(network.linkIndex(from, to))
             }
         }
         return cuts
@@ -296,7 +301,7 @@ extension Simulation {
             return oneWay ? a && !b : a != b
         case .bridge(let bridge, let mask):
             return from != bridge && to != bridge && side(mask, from) != side(mask, to)
-        case .duo(_, let offset):
+        case .isolatePair(_, let offset):
             func isIn(_ index: Int) -> Bool { index == node || index == (node + offset) % nodes.count }
             return isIn(from) != isIn(to)
         case .pair(let a, let b, let oneWay):

@@ -7,10 +7,10 @@ import Replication
 import Store
 
 /// The cluster's progress since the faults ended.
-struct Progress {
+struct LivenessProgress {
     /// The time when the faults ended, or when the last node of the healthy set started, if later.
-    var healed: Int64 = 0
-    var led: Int64?
+    var healedAt: Int64 = 0
+    var leaderFoundAt: Int64?
     /// The time when the clients stopped.
     var settling: Int64?
     /// The probe operation in flight.
@@ -18,16 +18,16 @@ struct Progress {
     /// The number of probe operations that have completed.
     var probed = 0
     /// The final check in progress.
-    var trial: Trial?
+    var check: FinalCheck?
     /// The machine fault in progress.
-    var ordeal: RunningOrdeal?
+    var machineFault: ActiveMachineFault?
     /// The final checks that have been started.
-    var tried: [Trial.Kind] = []
+    var startedChecks: [FinalCheck.Kind] = []
 }
 
 /// A disturbance that a recovered cluster must tolerate.
-struct Trial {
-    enum Kind { case cut, calm, transfer, ordeal, divergence }
+struct FinalCheck {
+    enum Kind { case cut, quiesce, transfer, machineFault, divergence }
 
     var kind: Kind
     /// The node that must be the leader. `term` is set if its term must not change.
@@ -40,20 +40,20 @@ struct Trial {
 }
 
 extension Simulation {
-    private static var lookInterval: Int64 { 20_000_000 }
+    private static var checkInterval: Int64 { 20_000_000 }
 
     /// Ends the faults and begins the liveness phase.
     func heal() {
         phase = .liveness
-        progress.healed = time
+        progress.healedAt = time
         emit(.phase(.liveness))
-        chooseCore()
+        chooseHealthyNodes()
         network.plan = NetworkPlan()
         network.extraLoss = 0
         network.extraDelay = .zero
-        network.extraCopies = []
-        rushes = []
-        for index in core { connect(nodes[index]) }
+        network.duplicateDelays = []
+        loadSpikes = []
+        for index in healthyNodes { connect(nodes[index]) }
         for link in network.links.indices {
             // New messages must not queue behind those that were delayed.
             network.links[link].lastArrival = min(network.links[link].lastArrival, time)
@@ -61,170 +61,173 @@ extension Simulation {
             network.links[link].clogs = 0
             unclog(link)
         }
-        for node in nodes where !core.contains(node.index) {
-            if mayLookOn(node) { lookOn(node) } else { retire(node) }
+        for node in nodes where !healthyNodes.contains(node.index) {
+            if keepsRemovedNode(node) { keepRemovedNode(node) } else { exclude(node) }
         }
-        for index in core { heal(nodes[index]) }
-        queue.add(.look, at: time + Self.lookInterval)
+        for index in healthyNodes { heal(nodes[index]) }
+        queue.add(.checkProgress, at: time + Self.checkInterval)
     }
 
     /// Decides whether a removed node keeps running. If so, it must learn of its removal and must not disrupt
     /// the cluster.
-    private func mayLookOn(_ node: SimulatedNode) -> Bool {
-        changesMembers && node.isThere && !isMember(node) && node.random.coin()
+    private func keepsRemovedNode(_ node: SimulatedNode) -> Bool {
+        changesMembers && node.exists && !isMember(node) && node.random.coinFlip()
     }
 
-    private func lookOn(_ node: SimulatedNode) {
-        onlookers.append(node.index)
+    private func keepRemovedNode(_ node: SimulatedNode) {
+        removedNodes.append(node.index)
         connect(node)
         heal(node)
     }
 
     /// Restores the links between the node and the healthy set.
     private func connect(_ node: SimulatedNode) {
-        for index in core where index != node.index {
-            network.links[network.place(index, node.index)].cuts = 0
-            network.links[network.place(node.index, index)].cuts = 0
+        for index in healthyNodes where index != node.index {
+            network.links[network.linkIndex(index, node.index)].cuts = 0
+            network.links[network.linkIndex(node.index, index)].cuts = 0
         }
     }
 
     /// Adds a node that joined after the faults ended to the healthy set.
     func include(_ node: SimulatedNode) {
-        core.append(node.index)
-        core.sort()
-        node.isRetired = false
+        healthyNodes.append(node.index)
+        healthyNodes.sort()
+        node.isExcluded = false
         connect(node)
-        calm(node)
+        clearFaults(node)
     }
 
     func heal(_ node: SimulatedNode) {
-        calm(node)
+        clearFaults(node)
         if node.state == .paused { resume(node) }
         if node.state == .running {
             setRate(of: node, node.machine.drift)
         } else if node.state != .starting {
-            planStart(node, after: .milliseconds(1))
+            scheduleStart(node, after: .milliseconds(1))
         }
     }
 
     /// Clears all faults of the machine.
-    private func calm(_ node: SimulatedNode) {
+    private func clearFaults(_ node: SimulatedNode) {
         node.disk.capacity = .max
         node.disk.cancelInjections()
-        node.slownesses = []
+        node.diskSlowdowns = []
         node.disk.latency.factor = 1
-        hurry(node)
+        completePendingDiskWork(node)
         node.disk.die(after: 1 << 40)
-        node.restartAfterDiskDeath = nil
-        node.clientCuts = 0
-        network.limitLine(of: node.index, to: nil)
+        node.restartAfterDiskCrash = nil
+        node.clientPartitions = 0
+        network.limitBandwidth(of: node.index, to: nil)
         limitMemory(of: node, toMore: nil)
         (node.loopStallsUntil, node.diskStallsUntil) = (0, 0)
     }
 
     /// Permanently isolates a node that is not healed, and may also cut its power.
-    private func retire(_ node: SimulatedNode) {
+    private func exclude(_ node: SimulatedNode) {
         // A node that has not joined yet may still do so.
-        guard !node.isNewcomer || node.life > 0 else { return }
-        node.isRetired = true
+        guard !node.joinsLater || node.incarnation > 0 else { return }
+        node.isExcluded = true
         for other in nodes.indices where other != node.index {
-            network.links[network.place(other, node.index)].cuts += 1
-            network.links[network.place(node.index, other)].cuts += 1
+            network.links[network.linkIndex(other, node.index)].cuts += 1
+            network.links[network.linkIndex(node.index, other)].cuts += 1
         }
-        if node.random.coin() { die(node, .power) }
+        if node.random.coinFlip() { terminate(node, .power) }
     }
 
     /// Immediately completes the operations in flight on a slow disk.
-    private func hurry(_ node: SimulatedNode) {
-        let (index, life) = (Int32(node.index), Int32(node.life))
+    private func completePendingDiskWork(_ node: SimulatedNode) {
+        let (index, incarnation) = (Int32(node.index), Int32(node.incarnation))
         switch node.log?.state {
-        case .taken: queue.add(.log(node: index, life: life), at: time)
-        case .done: queue.add(.logDone(node: index, life: life), at: time)
+        case .running: queue.add(.log(node: index, incarnation: incarnation), at: time)
+        case .done: queue.add(.logDone(node: index, incarnation: incarnation), at: time)
         case .idle, nil: break
         }
         switch node.checkpoints?.state {
-        case .taken: queue.add(.checkpoint(node: index, life: life), at: time)
-        case .done: queue.add(.checkpointDone(node: index, life: life), at: time)
+        case .running: queue.add(.checkpoint(node: index, incarnation: incarnation), at: time)
+        case .done: queue.add(.checkpointDone(node: index, incarnation: incarnation), at: time)
         case .idle, nil: break
         }
     }
 
     /// Chooses the healthy set: the planned nodes that are still available, plus any needed for a quorum.
-    private func chooseCore() {
-        core = plan.core.filter { nodes[$0].isThere && isMember(nodes[$0]) }
-        while let other = missingFromCore() { core.append(other.index) }
-        core.sort()
+    private func chooseHealthyNodes() {
+        healthyNodes = plan.healthyNodes.filter { nodes[$0].exists && isMember(nodes[$0]) }
+        while let other = nodeNeededForQuorum() { healthyNodes.append(other.index) }
+        healthyNodes.sort()
     }
 
     /// Returns a node to add to the healthy set so that it has a quorum that can vote, or nil if none is
     /// needed or available.
-    private func missingFromCore() -> SimulatedNode? {
-        guard !isQuorum(core.filter { !nodes[$0].lacksVote }) else { return nil }
+    private func nodeNeededForQuorum() -> SimulatedNode? {
+        guard !isQuorum(healthyNodes.filter { !nodes[$0].lacksVote }) else { return nil }
         let others = nodes.filter {
-            !core.contains($0.index) && $0.isThere && !$0.lacksVote && isMember($0)
+            !healthyNodes.contains($0.index) && $0.exists && !$0.lacksVote && isMember($0)
         }
         // With membership changes, wait for a joining node to get its vote.
         if others.isEmpty, !changesMembers {
-            fail("engine", "more than a minority of the nodes is lost: \(states)")
+            fail("engine", "more than a minority of the nodes is lost: \(nodeStates)")
         }
         return others.first { isVoter($0.index) } ?? others.first
     }
 
     /// Removes a permanently lost node from the healthy set.
-    func leaveCore(_ node: SimulatedNode) {
-        guard core.contains(node.index) else { return }
-        core.removeAll { $0 == node.index }
-        progress.healed = time
-        strengthenCore()
+    func removeFromHealthyNodes(_ node: SimulatedNode) {
+        guard healthyNodes.contains(node.index) else { return }
+        healthyNodes.removeAll { $0 == node.index }
+        progress.healedAt = time
+        restoreHealthyQuorum()
     }
 
     /// Heals more nodes to replace those that are lost or cannot vote.
-    func strengthenCore() {
-        while let other = missingFromCore() {
-            core.append(other.index)
-            core.sort()
-            other.isRetired = false
+    func restoreHealthyQuorum() {
+        while let other = nodeNeededForQuorum() {
+            healthyNodes.append(other.index)
+            healthyNodes.sort()
+            other.isExcluded = false
             connect(other)
             heal(other)
         }
     }
 
-    func look() {
+    func checkProgress() {
         // After a membership change, a quorum may need other nodes than when the faults ended.
         if changesMembers {
-            core.removeAll { !isMember(nodes[$0]) }
-            strengthenCore()
+            healthyNodes.removeAll { !isMember(nodes[$0]) }
+            restoreHealthyQuorum()
         }
-        if isCoreUp { findLeader() } else { progress.healed = time }
-        if let settling = progress.settling { lookSettled(since: settling) }
+        if areHealthyNodesUp { findLeader() } else { progress.healedAt = time }
+        if let settling = progress.settling { checkSettled(since: settling) }
         if time - Int64(plan.safety.nanoseconds) > 300_000_000_000 {
-            fail("V1", "the run has not finished five minutes after the faults ended: \(states)")
+            fail("V1", "the run has not finished five minutes after the faults ended: \(nodeStates)")
         }
-        if !isOver { queue.add(.look, at: time + Self.lookInterval) }
+        if !isOver { queue.add(.checkProgress, at: time + Self.checkInterval) }
     }
 
-    private var isCoreUp: Bool { core.allSatisfy { nodes[$0].state == .running } }
+    private var areHealthyNodesUp: Bool { healthyNodes.allSatisfy { nodes[$0].state == .running } }
 
     /// A one-line description of all nodes' states.
-    var states: String {
+    var nodeStates: String {
         nodes.map { node in "n\(node.index + 1) \(node.state) \(node.core.map { "\($0.replica.raft)" } ?? "")"
         }
         .joined(separator: "; ")
     }
 
     private func findLeader() {
-        if progress.led == nil {
-            if let leader, core.contains(leader.index), leader.core?.replica.raft.isReady == true {
-                progress.led = time
+        if progress.leaderFoundAt == nil {
+            if let leader, healthyNodes.contains(leader.index), leader.core?.replica.raft.isReady == true {
+                progress.leaderFoundAt = time
                 return
             }
-            let isLed = leader.map { core.contains($0.index) } ?? false
-            let patience = 10 * plan.knobs.raft.electionTimeout.upperBound.nanoseconds
+            let hasLeader = leader.map { healthyNodes.contains($0.index) } ?? false
+            let timeout = 10 * plan.knobs.raft.electionTimeout.upperBound.nanoseconds
             // A leader may have to wait until a bare majority has fetched its snapshot.
-            if time - progress.healed > (isLed ? patience + 35_000_000_000 : patience) {
-                fail("V1", "no \(isLed ? "ready " : "")leader within ten election timeouts: \(states)")
+            if time - progress.healedAt > (hasLeader ? timeout + 35_000_000_000 : timeout) {
+                fail(
+                    "V1", "no \(hasLeader ? "ready " : "")leader within ten election timeouts: \(nodeStates)")
             }
-        } else if progress.settling == nil, let led = progress.led, time - led > 2_000_000_000 {
+        } else if progress.settling == nil, let leaderFoundAt = progress.leaderFoundAt,
+            time - leaderFoundAt > 2_000_000_000
+        {
             // The clients have run against the recovered cluster for a while, so stop them.
             phase = .settling
             emit(.phase(.settling))
@@ -234,26 +237,26 @@ extension Simulation {
 
     /// Waits for pending operations after the clients have stopped, and then runs the probes and final
     /// checks.
-    private func lookSettled(since settling: Int64) {
+    private func checkSettled(since settling: Int64) {
         // A snapshot chunk lost before the faults ended takes 30 s to time out. A node's cleanup for a
         // disconnected client can also occupy the only slot of a small limit for a minute.
         let limit = settling + 65_000_000_000
-        guard clients.allSatisfy({ $0.waitsFor == nil }) else {
-            if time > limit { fail("V2", "operations have not completed: \(openOperations)") }
+        guard clients.allSatisfy({ $0.pendingOperation == nil }) else {
+            if time > limit { fail("V2", "operations have not completed: \(pendingOperations)") }
             return
         }
         guard probe(until: limit) else { return }
-        if let trial = progress.trial { return look(at: trial) }
-        if let ordeal = progress.ordeal { return look(at: ordeal) }
-        if let reason = openChange ?? whyNotSettled() {
-            if time > limit { fail("V3", "\(reason): \(states)") }
+        if let check = progress.check { return checkProgress(at: check) }
+        if let machineFault = progress.machineFault { return checkProgress(at: machineFault) }
+        if let reason = pendingChange ?? whyNotSettled() {
+            if time > limit { fail("V3", "\(reason): \(nodeStates)") }
             return
         }
-        if !beginTrial(), !beginDivergence() { isOver = true }
+        if !beginFinalCheck(), !beginDivergence() { isOver = true }
     }
 
-    private var openOperations: String {
-        clients.compactMap(\.waitsFor).map { "\(operations[Int($0)])" }.joined(separator: "; ")
+    private var pendingOperations: String {
+        clients.compactMap(\.pendingOperation).map { "\(operations[Int($0)])" }.joined(separator: "; ")
     }
 
     /// Sends a write and a read through each node of the healthy set, one at a time. Returns true when all
@@ -268,12 +271,12 @@ extension Simulation {
                 fail(
                     "V2",
                     "after the faults ended, n\(operations[number].node + 1) could not complete "
-                        + "\(operations[number].action): \(reason); \(states)")
+                        + "\(operations[number].action): \(reason); \(nodeStates)")
             }
             progress.probe = nil
         }
-        guard progress.probed < 2 * core.count else { return true }
-        let index = core[progress.probed / 2]
+        guard progress.probed < 2 * healthyNodes.count else { return true }
+        let index = healthyNodes[progress.probed / 2]
         let key = SimulatedClient.plainKey(index % max(1, plan.keys.plain))
         let value = Array("probe.\(operations.count)".utf8)
         progress.probe = operations.count
@@ -281,15 +284,15 @@ extension Simulation {
             progress.probed % 2 == 0
                 ? .write(.put(key: key, value: value, guard: nil, returnPrevious: false), forwards: true)
                 : .range(.all, limit: 1000, isStale: false),
-            client: -1 - progress.probed, at: index, arrives: .milliseconds(1), givesUp: .seconds(4))
+            client: -1 - progress.probed, at: index, arrives: .milliseconds(1), clientTimeout: .seconds(4))
         return false
     }
 
     /// Returns the reason why the cluster has not converged, or nil if it has.
     private func whyNotSettled() -> String? {
         guard let leader, let raft = leader.core?.replica.raft else { return "there is no leader" }
-        let first = nodes[core[0]].core?.replica.keyspace
-        for index in core {
+        let first = nodes[healthyNodes[0]].core?.replica.keyspace
+        for index in healthyNodes {
             guard nodes[index].state == .running, let node = nodes[index].core else {
                 return "n\(index + 1) is \(nodes[index].state)"
             }
@@ -298,25 +301,32 @@ extension Simulation {
             }
             if let reason = whyNotIdle(node, index) { return reason }
         }
-        if newcomers.contains(where: \.isAsking) { return "a join request is pending" }
+        if joiningNodes.contains(where: \.isRequestPending) { return "a join request is pending" }
         // A removed node that knows none of the remaining members cannot learn of its removal.
-        for index in onlookers where nodes[index].isCampaigning(among: core) {
+        for index in removedNodes where nodes[index].isCampaigning(among: healthyNodes) {
             return "n\(index + 1) was removed, but is still campaigning"
         }
-        for index in core where nodes[index].core?.replica.keyspace.digest != first?.digest {
-            fail("I19", "n\(index + 1) and n\(core[0] + 1) differ after applying the same entries: \(states)")
+        for index in healthyNodes where nodes[index].core?.replica.keyspace.digest != first?.digest {
+            fail(
+                "I19",
+                """
+                n\(index + 1) and n\(healthyNodes[0] + 1) differ after applying the same entries: \
+                \(nodeStates)
+                """
+            )
         }
         return nil
     }
 
     private func whyNotIdle(_ node: Node, _ index: Int) -> String? {
         let name = "n\(index + 1)"
-        for link in node.links where core.contains(Int(link.id.rawValue) - 1) && link.outbox.count > 64 {
+        for link in node.links
+        where healthyNodes.contains(Int(link.id.rawValue) - 1) && link.outbox.count > 64 {
             return "\(name) has \(link.outbox.count) messages queued for n\(link.id)"
         }
         if nodes[index].inbox.count > 64 { return "\(name) is not draining its inbox" }
-        if !nodes[index].open.isEmpty {
-            return "\(name) has \(nodes[index].open.count) client requests pending"
+        if !nodes[index].pendingOperations.isEmpty {
+            return "\(name) has \(nodes[index].pendingOperations.count) client requests pending"
         }
         return nil
     }

@@ -3,24 +3,24 @@
 // events, and costs about a microsecond per step in total.
 
 /// A subscriber to simulation events.
-protocol FactListener: AnyObject {
+protocol SimulationEventListener: AnyObject {
     /// The kinds of event to deliver.
-    var facts: FactKinds { get }
+    var eventKinds: SimulationEventKinds { get }
     /// Handles an event. The observations already reflect all earlier events.
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation)
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation)
 }
 
 /// A property that must always hold, whatever faults occur.
-protocol Invariant: FactListener {
+protocol Invariant: SimulationEventListener {
     /// A short, stable identifier, used to match reports and minimized runs.
     static var name: String { get }
     /// A one-sentence statement of the invariant.
-    static var promise: String { get }
+    static var summary: String { get }
 }
 
 extension Invariant {
     /// Throws a violation unless `holds` is true.
-    func demand(_ holds: Bool, _ details: @autoclosure () -> String) throws(Violation) {
+    func require(_ holds: Bool, _ details: @autoclosure () -> String) throws(Violation) {
         if !holds { throw violation(details()) }
     }
 
@@ -34,30 +34,32 @@ extension Invariant {
 /// The simulation itself checks I63 and the liveness properties V1 to V4, V6, V8 and V9.
 func allInvariants(seed: UInt64) -> [any Invariant] {
     [
-        ElectionSafety(), TermsNeverGoBack(), OneVotePerTerm(), VotesForTheUpToDate(), LeadersDontVote(),
-        PreVotesChangeNothing(), ElectedByVoters(), TheDeadAreSilent(),
+        ElectionSafety(), MonotonicTerms(), OneVotePerTerm(), ElectionRestriction(), LeadersDontVote(),
+        PreVotesChangeNothing(), ElectedByVoters(), StoppedNodesAreSilent(),
         LogMatching(), LeadersOnlyAppend(), CommittedInOwnTerm(), CommittedIsDurable(),
-        LeaderCompleteness(), CommittedStays(), ProgressIsTrue(), LogsAreWhole(),
-        DurableBeforeAcknowledged(seed: seed), DurableBeforeSaid(),
-        StateMachineSafety(), EqualStates(), AppliedIsCommitted(), RevisionsCount(), AllOrNothing(),
-        ExactlyOnce(), ApplyingIsDeterministic(), LimitsAreReplicated(),
-        SnapshotsAreReplays(), InstallsOnlyAdvance(), CutsAreCovered(),
-        QuorumsIntersect(), OneChangeAtATime(), LatestConfiguration(), RemovedForGood(), VotesForTheReady(),
-        NewClustersAreNew(),
-        TransfersHoldWrites(), LeadersHearQuorums(),
-        FreshReads(), ReadyLeadersAnswer(), TrueSnapshots(), TrueAnswers(), TrueRefusals(),
-        NothingDurableIsLost(seed: seed), FailedSyncsAreFinal(), FullDisksRefuse(), BoundedQueues(),
-        NothingEndsEarly(), TimersRunOut(), HoldersByTheRules(), FencesHold(), MessagesAreKept(),
-        OnceMeansOnce(),
-        CancelledIsNeverDone(), BarriersByTheRules(),
-        TasksByTheRules(), WorkIsNotCutShort(), MessagesInOneOrder(),
-        PartitionsHaveOneWorker(), JobsByTheRules(), SchedulesKeepTime(), HoldersStopInTime(),
-        TimeComesRight(), ForgetfulNodesAbstain(), OldMembersReadAll(),
-        WatchesTellAll(seed: seed), HealthyReplicasServe(),
+        LeaderCompleteness(), CommittedNeverTruncated(), MatchIndexIsAccurate(), LogsAreContiguous(),
+        DurableBeforeAcknowledged(seed: seed), DurableBeforeSent(),
+        StateMachineSafety(), EqualStates(), AppliedIsCommitted(), RevisionsAreConsecutive(), AllOrNothing(),
+        ExactlyOnce(), ApplyingIsDeterministic(), CheckpointsAreComplete(),
+        SnapshotsAreReplays(), InstallsOnlyAdvance(), CompactionIsCovered(),
+        QuorumsIntersect(), OneChangeAtATime(), LatestConfiguration(), RemovalIsPermanent(),
+        PromotionAfterCatchUp(),
+        RestoreResetsMembership(),
+        TransferBlocksWrites(), LeadersCheckQuorum(),
+        FreshReads(), ReadIndexInOwnTerm(), ReadsMatchRevision(), ResponsesMatchLog(),
+        RejectedWritesNeverCommit(),
+        NothingDurableIsLost(seed: seed), FailedSyncsAreFinal(), FullDisksRejectWrites(), BoundedQueues(),
+        NoEarlyExpiry(), TimersFire(), LocksMatchModel(), FencesHold(), QueueDelivery(),
+        IdempotencyHolds(),
+        CancelledIsNeverApplied(), BarriersMatchModel(),
+        TasksMatchModel(), NoEarlyWorkExpiry(), MessagesInOneOrder(),
+        PartitionsHaveOneWorker(), JobsMatchModel(), SchedulesKeepTime(), HoldersStopInTime(),
+        LogTimeRecovers(), AbstainAfterStateLoss(), OldMembersReadAll(),
+        WatchesDeliverAll(seed: seed), HealthyReplicasServe(),
     ]
 }
 
 /// The names and descriptions of all checked invariants, in order.
 public var standardInvariants: [(name: String, promise: String)] {
-    allInvariants(seed: 0).map { (type(of: $0).name, type(of: $0).promise) }
+    allInvariants(seed: 0).map { (type(of: $0).name, type(of: $0).summary) }
 }

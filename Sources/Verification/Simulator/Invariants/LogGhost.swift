@@ -37,8 +37,8 @@ struct LogGhost: Sendable {
         guard index > base.index else {
             return index == base.index ? Mark(term: base.term, chain: baseChain) : nil
         }
-        let place = Int(index - base.index) - 1
-        return place < marks.count ? marks[place] : nil
+        let position = Int(index - base.index) - 1
+        return position < marks.count ? marks[position] : nil
     }
 
     func term(at index: LogIndex) -> Term? { mark(at: index)?.term }
@@ -77,16 +77,16 @@ struct ChainHash {
     mutating func add(_ bytes: [UInt8]) {
         add(UInt64(bytes.count))
         unsafe bytes.withUnsafeBytes { bytes in
-            var place = 0
-            while place + 8 <= bytes.count {
+            var index = 0
+            while index + 8 <= bytes.count {
                 unsafe add(
-                    UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: place, as: UInt64.self)))
-                place += 8
+                    UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: index, as: UInt64.self)))
+                index += 8
             }
             var rest: UInt64 = 0
-            while place < bytes.count {
-                rest = unsafe rest << 8 | UInt64(bytes[place])
-                place += 1
+            while index < bytes.count {
+                rest = unsafe rest << 8 | UInt64(bytes[index])
+                index += 1
             }
             add(rest)
         }

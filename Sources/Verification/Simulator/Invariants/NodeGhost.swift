@@ -17,21 +17,21 @@ final class NodeGhost {
     /// Whether a divergence was injected into the node's state.
     var hasDiverged = false
     /// The number of times that the node has started.
-    var life = 0
+    var incarnation = 0
     /// The state at the end of the last turn. `before` is the state one turn earlier.
     var now = NodeState()
     var before = NodeState()
     /// The node's clock in its last turn.
     var clock = Instant.zero
     /// The incarnation in which `clock` was read.
-    var clockLife = 0
+    var clockIncarnation = 0
     var wall = WallTime(milliseconds: 0)
     /// The in-memory log.
     var memory = LogGhost()
     /// The configurations appended to the log since the last start.
-    var configurations: [PlacedConfiguration] = []
+    var configurations: [IndexedConfiguration] = []
     /// Whether the node recovered a log entry that was never written.
-    var isForeign = false
+    var hasUnknownEntries = false
 
     // The disk.
     /// The state reported as durable.
@@ -40,11 +40,11 @@ final class NodeGhost {
     /// acknowledgements still count, because it cannot help to elect a leader that lacks those entries.
     var lost: DiskGhost?
     /// Whether the node has ever lost durable state.
-    var hasForgotten = false
+    var hasLostState = false
     /// The persists in flight, oldest first.
     var pending: [PendingPersist] = []
     /// Whether the disk has had a silent fault, so that durable data may be lost.
-    var isInjured = false
+    var hasSilentDiskFault = false
 
     init(index: Int) {
         self.index = index
@@ -71,7 +71,7 @@ struct DiskGhost: Sendable {
     /// Every vote that ever became durable.
     var votes: [Term: NodeID] = [:]
     /// Records a durable hard state. Votes from earlier terms are kept.
-    mutating func note(_ term: Term, _ vote: NodeID?, _ commit: LogIndex) {
+    mutating func record(_ term: Term, _ vote: NodeID?, _ commit: LogIndex) {
         self.term = term
         self.vote = vote
         self.commit = commit
@@ -79,15 +79,15 @@ struct DiskGhost: Sendable {
     }
 
     /// Returns whether a recovered state and log include everything that was durable.
-    func isLeft(in state: NodeState, _ found: LogGhost) -> Bool {
+    func isRecovered(in state: NodeState, _ found: LogGhost) -> Bool {
         let end = log.lastIndex
         return state.term >= term && (end <= found.base.index || found.chain(at: end) == log.chain(at: end))
     }
 
-    mutating func note(checkpoint: LogPosition) {
-        let place = checkpoints.firstIndex { $0.index >= checkpoint.index } ?? checkpoints.count
-        if place < checkpoints.count, checkpoints[place] == checkpoint { return }
-        checkpoints.insert(checkpoint, at: place)
+    mutating func record(checkpoint: LogPosition) {
+        let index = checkpoints.firstIndex { $0.index >= checkpoint.index } ?? checkpoints.count
+        if index < checkpoints.count, checkpoints[index] == checkpoint { return }
+        checkpoints.insert(checkpoint, at: index)
         if checkpoints.count > 2 { checkpoints.removeFirst() }
     }
 }

@@ -28,7 +28,7 @@ struct NodeState: Sendable {
     var transferTarget: NodeID?
     var isShortOfSpace = false
     /// Whether the node is the leader and has no disk space for writes.
-    var refusesWrites = false
+    var rejectsWrites = false
     /// The newest checkpoint that the replica knows to be durable.
     var checkpoint = LogIndex.zero
     /// The index of the last applied entry.
@@ -54,7 +54,7 @@ struct NodeState: Sendable {
         isReady = node.replica.raft.isReady
         transferTarget = node.replica.raft.transferTarget
         isShortOfSpace = node.replica.isShortOfSpace
-        refusesWrites = node.replica.refusesWrites
+        rejectsWrites = node.replica.rejectsWrites
         checkpoint = node.replica.checkpoint.position.index
         applied = node.replica.keyspace.appliedIndex
         state.term = node.replica.keyspace.appliedTerm

@@ -22,27 +22,27 @@ struct StoreGhost {
     /// The result of each entry, starting at index 1.
     private(set) var applied: [Applied] = []
     /// Periodic copies of the keyspace to replay from, oldest first.
-    private var frozen: [Keyspace] = []
+    private var savedStates: [Keyspace] = []
     private var digests: [LogIndex: UInt64] = [:]
     /// The final index and outcome of each request that had to wait.
     private(set) var settled: [RequestID: (index: LogIndex, outcome: CoordinationOutcome)] = [:]
     private let interval: UInt64
 
     /// The maximum number of keyspace copies.
-    static let kept = 512
+    static let maxSavedStates = 512
 
     init(limits: Store.Limits, interval: UInt64 = 32) {
         keyspace = Keyspace(limits: limits)
         self.interval = interval
-        frozen = [keyspace]
+        savedStates = [keyspace]
     }
 
     /// The number of applied entries.
     var count: Int { applied.count }
 
     func applied(at index: LogIndex) -> Applied? {
-        let place = Int(index.rawValue) - 1
-        return place >= 0 && place < applied.count ? applied[place] : nil
+        let position = Int(index.rawValue) - 1
+        return position >= 0 && position < applied.count ? applied[position] : nil
     }
 
     /// The state after the entry at an index.
@@ -51,23 +51,25 @@ struct StoreGhost {
     }
 
     /// Applies the next entry.
-    mutating func apply(_ entry: EntryBook.Known, at index: LogIndex) {
+    mutating func apply(_ entry: EntryRegistry.RecordedEntry, at index: LogIndex) {
         let outcome = Self.apply(entry, at: index, to: &keyspace)
-        let news = keyspace.takeNews()
+        let notifications = keyspace.takeNotifications()
         var request = RequestID.none
         if entry.kind == .command { request = Command.requestID(of: entry.payload) ?? .none }
-        for case .settled(let request, let outcome) in news { settled[request] = (index, outcome) }
+        for case .settled(let request, let outcome) in notifications { settled[request] = (index, outcome) }
         applied.append(
             Applied(
                 state: Fingerprint(keyspace), request: request, outcome: outcome, kind: entry.kind,
-                coordination: CoordinationGhost(of: entry, news, keyspace)))
+                coordination: CoordinationGhost(of: entry, notifications, keyspace)))
         guard index.rawValue % interval == 0 else { return }
-        frozen.append(keyspace)
-        if frozen.count > Self.kept { frozen.removeFirst(Self.kept / 2) }
+        savedStates.append(keyspace)
+        if savedStates.count > Self.maxSavedStates { savedStates.removeFirst(Self.maxSavedStates / 2) }
     }
 
     @discardableResult
-    static func apply(_ entry: EntryBook.Known, at index: LogIndex, to keyspace: inout Keyspace) -> Outcome? {
+    static func apply(_ entry: EntryRegistry.RecordedEntry, at index: LogIndex, to keyspace: inout Keyspace)
+        -> Outcome?
+    {
         guard entry.kind == .command else {
             keyspace.skip(index: index, term: entry.term)
             return nil
@@ -76,13 +78,13 @@ struct StoreGhost {
     }
 
     /// The highest index whose payload is no longer needed for replays.
-    var forgettable: LogIndex { frozen[0].appliedIndex }
+    var forgettable: LogIndex { savedStates[0].appliedIndex }
 
     /// Returns the keyspace at `index`, or nil if that index is too old. `entry` looks up committed entries.
-    func keyspace(at index: LogIndex, entry: (LogIndex) -> EntryBook.Known?) -> Keyspace? {
+    func keyspace(at index: LogIndex, entry: (LogIndex) -> EntryRegistry.RecordedEntry?) -> Keyspace? {
         if index == keyspace.appliedIndex { return keyspace }
         guard index < keyspace.appliedIndex else { return nil }
-        guard var state = frozen.last(where: { $0.appliedIndex <= index }) else { return nil }
+        guard var state = savedStates.last(where: { $0.appliedIndex <= index }) else { return nil }
         while state.appliedIndex < index {
             let next = state.appliedIndex.next
             guard let known = entry(next) else { return nil }
@@ -92,7 +94,7 @@ struct StoreGhost {
     }
 
     /// Returns the digest of the keyspace at `index`, or nil if that index is too old.
-    mutating func digest(at index: LogIndex, entry: (LogIndex) -> EntryBook.Known?) -> UInt64? {
+    mutating func digest(at index: LogIndex, entry: (LogIndex) -> EntryRegistry.RecordedEntry?) -> UInt64? {
         if let known = digests[index] { return known }
         guard let state = keyspace(at: index, entry: entry) else { return nil }
         let digest = state.digest

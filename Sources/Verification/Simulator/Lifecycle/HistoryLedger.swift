@@ -6,7 +6,7 @@ struct HistoryLedger {
     /// The kinds of numbers that are issued to clients. Numbers must be unique within each kind.
     enum NumberKind { case revision, fencingToken, lease, task, claim, message, receipt }
 
-    private struct Place: Hashable {
+    private struct EntryKey: Hashable {
         let history: HistoryID
         let index: LogIndex
     }
@@ -21,7 +21,7 @@ struct HistoryLedger {
     var hadWrongClock = false
 
     private var stamps: [HistoryID: HistoryStamp] = [:]
-    private var digestAt: [Place: UInt64] = [:]
+    private var digestAt: [EntryKey: UInt64] = [:]
     private var digestAfterCommand: [UInt64: (digest: UInt64, stamp: HistoryStamp)] = [:]
     /// The bootstrap that each restored state descends from, by its origin.
     private var lineages: [UInt64: HistoryID] = [:]
@@ -70,7 +70,8 @@ struct HistoryLedger {
         if let first = stamps.updateValue(stamp, forKey: id), first != stamp {
             return violation("H3", "has the identity of history \(first)")
         }
-        if let first = digestAt.updateValue(digest, forKey: Place(history: id, index: index)), first != digest
+        if let first = digestAt.updateValue(digest, forKey: EntryKey(history: id, index: index)),
+            first != digest
         {
             return violation("H2", "differs from another replica")
         }

@@ -9,12 +9,12 @@ import Store
 extension LifecycleSimulation {
     /// Sends a request to a random node, and schedules the next one.
     func sendClientRequests() {
-        after(random.span(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
+        after(random.duration(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
         guard let process = random.pick(machines).process ?? processes.first, process.isServing else {
             return
         }
         statistics.operations += 1
-        guard random.chance(150_000) else { return write(drawOperation(), at: process) { _ in } }
+        guard random.happens(150_000) else { return write(drawOperation(), at: process) { _ in } }
         lastToken += 1
         process.reads[lastToken] = ledger.acknowledgedRevision(in: process.stamp)
         deliver(.read(token: lastToken, deadline: now + .seconds(2)), to: process)
@@ -23,9 +23,9 @@ extension LifecycleSimulation {
     private func drawOperation() -> Store.Operation {
         switch random.below(12) {
         case 0...2:
-            let lock = SeatName(.lock, "lock\(random.below(3))")
-            return .act(AcquireLock(SeatRequest(lock, owner: "c\(lastToken)", timeToLive: 500)))
-        case 3: return .act(GrantLease(LeaseTerms(id: nil, timeToLive: 500, end: .delete)))
+            let lock = LockID(.lock, "lock\(random.below(3))")
+            return .act(AcquireLock(LockRequest(lock, owner: "c\(lastToken)", timeToLive: 500)))
+        case 3: return .act(GrantLease(LeaseSettings(id: nil, timeToLive: 500, end: .delete)))
         case 4: return .act(AddTask(NewTask(kind: "a", payload: [])))
         case 5: return .act(ClaimTasks(worker: "w\(lastToken)", kinds: [], maximum: 1))
         case 6: return .act(Enqueue { $0.queue = "q" })
@@ -57,10 +57,10 @@ extension LifecycleSimulation {
 
     func respond(_ effect: ReplicaEffect, _ process: NodeProcess) {
         switch effect {
-        case .answered(let token, _, let outcome):
+        case .applied(let token, _, let outcome):
             guard let completion = process.writes.removeValue(forKey: token) else { return }
             guard process.node.outOfService == nil else { return completion(nil) }
-            statistics.answered += 1
+            statistics.completed += 1
             for (kind, value) in numbers(in: outcome) {
                 fail(ledger.checkNumber(value, kind, in: process.stamp))
                 if kind == .fencingToken, process.stamp.origin != nil {
@@ -68,17 +68,21 @@ extension LifecycleSimulation {
                 }
             }
             completion(outcome)
-        case .refused(let token, _, let refusal):
+        case .rejected(let token, _, let rejection):
             guard let completion = process.writes.removeValue(forKey: token) else { return }
-            if refusal.isDefinite { statistics.refused += 1 } else { statistics.unknown += 1 }
+            if rejection.isDefinite { statistics.rejected += 1 } else { statistics.unknown += 1 }
             completion(nil)
         case .readable(let token):
-            guard let least = process.reads.removeValue(forKey: token), process.isServing else { return }
-            statistics.answered += 1
-            guard process.node.replica.keyspace.revision < least else { return }
-            fail(Violation(invariant: "H4", details: "a read at \(process.summary) misses revision \(least)"))
-        case .readRefused(let token, _):
-            if process.reads.removeValue(forKey: token) != nil { statistics.refused += 1 }
+            guard let minRevision = process.reads.removeValue(forKey: token), process.isServing else {
+                return
+            }
+            statistics.completed += 1
+            guard process.node.replica.keyspace.revision < minRevision else { return }
+            fail(
+                Violation(
+                    invariant: "H4", details: "a read at \(process.summary) misses revision \(minRevision)"))
+        case .readRejected(let token, _):
+            if process.reads.removeValue(forKey: token) != nil { statistics.rejected += 1 }
         case .transition(let transition) where transition.to == .leader:
             statistics.elections += 1
             trace("\(process.summary) becomes leader")
@@ -89,15 +93,15 @@ extension LifecycleSimulation {
     private func numbers(in outcome: Outcome) -> [(HistoryLedger.NumberKind, UInt64)] {
         switch outcome {
         case .put(let put): return [(.revision, put.revision.rawValue)]
-        case .coordinated(.seat(.granted(let grant))): return [(.fencingToken, grant.token)]
+        case .coordinated(.lock(.granted(let grant))): return [(.fencingToken, grant.token)]
         case .coordinated(.lease(.granted(let lease))):
             // An id that can't be parsed violates N3.
             return [(.lease, UInt64(lease.id.dropFirst(2), radix: 36) ?? .max)]
         case .coordinated(.task(.added(let id, _, _))): return [(.task, id.number)]
         case .coordinated(.task(.claimed(let tasks))): return tasks.map { (.claim, $0.token) }
         default:
-            if let message = outcome.given(EnqueuedMessage.self) { return [(.message, message.id.number)] }
-            let received = outcome.given(ReceivedMessages.self)?.items ?? []
+            if let message = outcome.output(EnqueuedMessage.self) { return [(.message, message.id.number)] }
+            let received = outcome.output(ReceivedMessages.self)?.items ?? []
             return received.compactMap(\.receipt).map { (.receipt, $0.number) }
         }
     }

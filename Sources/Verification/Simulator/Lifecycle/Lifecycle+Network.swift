@@ -10,7 +10,7 @@ import Wire
 /// The links between the machines.
 struct LifecycleNetwork {
     var lossPerMillion = 0
-    var maxDelay = Instant.Span.milliseconds(1)
+    var maxDelay = Instant.TimeAmount.milliseconds(1)
     /// The machines on one side of the partition, as bits.
     var partition = 0
 
@@ -41,18 +41,18 @@ extension LifecycleSimulation {
     }
 
     /// Returns the delay of a packet, or nil if it is lost.
-    private func delay(from a: LifecycleMachine, to b: LifecycleMachine) -> Instant.Span? {
-        guard network.connects(a, b), !random.chance(network.lossPerMillion) else { return nil }
-        let isLate = random.chance(network.lossPerMillion)
-        return random.magnitude(.microseconds(100), isLate ? .milliseconds(900) : network.maxDelay)
+    private func delay(from a: LifecycleMachine, to b: LifecycleMachine) -> Instant.TimeAmount? {
+        guard network.connects(a, b), !random.happens(network.lossPerMillion) else { return nil }
+        let isLate = random.happens(network.lossPerMillion)
+        return random.logUniform(.microseconds(100), isLate ? .milliseconds(900) : network.maxDelay)
     }
 
-    func abort(_ call: PeerCall, reached: Bool, after delay: Instant.Span = .milliseconds(1)) {
+    func abort(_ call: PeerCall, reached: Bool, after delay: Instant.TimeAmount = .milliseconds(1)) {
         after(delay, in: call.sender) { call.failed(reached) }
     }
 
     private func send(_ call: PeerCall, arrive: @escaping (NodeProcess) -> Void) {
-        statistics.posts += 1
+        statistics.peerRequests += 1
         guard let target = address(of: call.peer, for: call.sender) else {
             return abort(call, reached: false)
         }
@@ -76,10 +76,11 @@ extension LifecycleSimulation {
     private func reject(_ call: PeerCall, _ reason: PeerCall.Rejection, by receiver: NodeProcess) {
         reply(to: call, from: receiver) {
             let sender = call.sender
-            if reason == .foreignHistory { sender.node.noteForeignHistory(of: call.peer) }
+            if reason == .foreignHistory { sender.node.recordForeignHistory(of: call.peer) }
             if reason == .removed, !sender.node.isRemoved {
                 self.trace("\(sender.summary) learns from \(receiver.summary) that it was removed")
-                sender.node.leave(as: call.peer, at: self.now, wall: self.wall(sender.machine))
+                sender.node.handleRemoval(
+                    reportedBy: call.peer, at: self.now, wall: self.wall(sender.machine))
             }
             call.failed(true)
         }
@@ -105,32 +106,34 @@ extension LifecycleSimulation {
             if receiver.node.rejectsHistory(of: envelope) {
                 return self.reject(call, .foreignHistory, by: receiver)
             }
-            guard receiver.node.linkPlace(sender.id) != nil || receiver.node.meet(sender.id) else {
+            guard receiver.node.linkIndex(sender.id) != nil || receiver.node.acceptPeer(sender.id) else {
                 return self.reject(call, sender.id == receiver.id ? .other : .removed, by: receiver)
             }
             receiver.peerMachines[sender.id] = sender.machine.index
             self.lastToken += 1
-            receiver.held[self.lastToken] = (call, batch)
+            receiver.pendingPeerRequests[self.lastToken] = (call, batch)
             self.deliver(
                 .peerRequest(PeerRequestID(self.lastToken), envelope, wantsJSON: false), to: receiver)
         }
     }
 
-    func answer(_ request: PeerRequestID, with envelope: Envelope, from receiver: NodeProcess) {
-        guard let (call, batch) = receiver.held.removeValue(forKey: request.rawValue) else { return }
+    func respond(_ request: PeerRequestID, with envelope: Envelope, from receiver: NodeProcess) {
+        guard let (call, batch) = receiver.pendingPeerRequests.removeValue(forKey: request.rawValue) else {
+            return
+        }
         let bytes = envelope.messages.isEmpty ? nil : envelope.encode()
         reply(to: call, from: receiver) {
-            self.deliver(.peerAnswered(call.peer, batch: batch, bytes.flatMap(self.decode)), to: call.sender)
+            self.deliver(.peerResponded(call.peer, batch: batch, bytes.flatMap(self.decode)), to: call.sender)
         }
     }
 
     // MARK: Peer state requests at startup
 
-    func askStanding(_ peer: NodeID, _ number: UInt64, from sender: NodeProcess) {
-        func receive(_ testimony: Testimony?) {
-            let news = sender.entitlement.take(
-                testimony, to: number, from: peer, &sender.node, at: now, wall: wall(sender.machine))
-            if let news { trace("\(sender.summary) \(news) after asking member \(peer)") }
+    func requestPeerState(_ peer: NodeID, _ number: UInt64, from sender: NodeProcess) {
+        func receive(_ reply: PeerStateReply?) {
+            let event = sender.voteEligibility.handle(
+                reply, to: number, from: peer, &sender.node, at: now, wall: wall(sender.machine))
+            if let event { trace("\(sender.summary) \(event) after asking member \(peer)") }
             turn(sender)
         }
         let stamp = sender.stamp
@@ -142,11 +145,11 @@ extension LifecycleSimulation {
             if receiver.node.replica.hasRemoved(sender.id) {
                 return self.reject(call, .removed, by: receiver)
             }
-            guard receiver.node.linkPlace(sender.id) != nil else {
+            guard receiver.node.linkIndex(sender.id) != nil else {
                 return self.reject(call, .other, by: receiver)
             }
-            let bytes = receiver.entitlement.testimony(of: receiver.node, for: sender.id).encode()
-            self.reply(to: call, from: receiver) { receive(Testimony(decoding: bytes)) }
+            let bytes = receiver.voteEligibility.stateReply(of: receiver.node, for: sender.id).encode()
+            self.reply(to: call, from: receiver) { receive(PeerStateReply(decoding: bytes)) }
         }
     }
 
@@ -161,7 +164,7 @@ extension LifecycleSimulation {
             // The states are small enough for one chunk.
             let command = CheckpointCommand.serve(
                 PeerRequestID(0), reference.position, offset: 0, count: 1 << 20)
-            _ = receiver.checkpoints.keeper.take([command], at: self.now, into: &reports)
+            _ = receiver.checkpoints.manager.handle([command], at: self.now, into: &reports)
             guard receiver.node.outOfService == nil, case .part(_, _, let bytes?, _)? = reports.first else {
                 return self.reject(call, .other, by: receiver)
             }

@@ -9,9 +9,9 @@ import Store
 extension LifecycleSimulation {
     func operate(steps: Int) {
         guard steps > 0 else { return heal() }
-        after(random.magnitude(.milliseconds(300), .seconds(4))) { self.operate(steps: steps - 1) }
-        if backups.isEmpty || random.chance(300_000) { takeBackup() }
-        if random.chance(300_000) { injectFault() }
+        after(random.logUniform(.milliseconds(300), .seconds(4))) { self.operate(steps: steps - 1) }
+        if backups.isEmpty || random.happens(300_000) { takeBackup() }
+        if random.happens(300_000) { injectFault() }
         // A directory without an identity looks like one from an older release, which every history accepts.
         guard !machines.contains(where: \.directory.isAnonymous) else { return }
         let machine = random.pick(machines.filter(\.isInUse))
@@ -25,17 +25,17 @@ extension LifecycleSimulation {
         case 6...7: bootstrapAgain()
         case 8...11:
             guard !backups.isEmpty else { return }
-            restoreCluster(from: random.coin() ? backups.count - 1 : random.below(backups.count))
+            restoreCluster(from: random.coinFlip() ? backups.count - 1 : random.below(backups.count))
         case 12...13: putBackOldDirectory(machine)
         default:
             for process in processes where !process.isServing { applyRemedy(process.machine) }
         }
     }
 
-    private func drawDowntime() -> Instant.Span { random.magnitude(.milliseconds(50), .seconds(4)) }
+    private func drawDowntime() -> Instant.TimeAmount { random.logUniform(.milliseconds(50), .seconds(4)) }
 
     private func injectFault() {
-        if random.coin(), !processes.isEmpty { return crash(random.pick(processes).machine) }
+        if random.coinFlip(), !processes.isEmpty { return crash(random.pick(processes).machine) }
         let partition = random.number(in: 1...30)
         network.partition = partition
         record(.partition)
@@ -51,7 +51,7 @@ extension LifecycleSimulation {
     func moveDirectoryAside(_ machine: LifecycleMachine) {
         stop(machine)
         if machine.directory.stamp.id != nil { machine.oldDirectories.append(machine.directory) }
-        machine.directory = DataDirectory(seed: random.next())
+        machine.directory = SimulatedDataDirectory(seed: random.next())
     }
 
     /// Follows the advice that a node gives when it is out of service or was removed.
@@ -63,7 +63,7 @@ extension LifecycleSimulation {
 
     /// Replaces a member with a new one, on a spare machine or under the same name.
     private func replace(_ old: LifecycleMachine) {
-        let new = random.coin() ? old : machines.first { !$0.isInUse } ?? old
+        let new = random.coinFlip() ? old : machines.first { !$0.isInUse } ?? old
         moveDirectoryAside(old)
         old.isInUse = false
         new.replaces = old.name
@@ -78,11 +78,11 @@ extension LifecycleSimulation {
         }
         for machine in survivors {
             stop(machine)
-            start(machine, after: random.span(.milliseconds(100), .seconds(3)))
+            start(machine, after: random.duration(.milliseconds(100), .seconds(3)))
         }
         for machine in founders {
             moveDirectoryAside(machine)
-            start(machine, after: random.span(.zero, .milliseconds(100)))
+            start(machine, after: random.duration(.zero, .milliseconds(100)))
         }
     }
 
@@ -113,12 +113,12 @@ extension LifecycleSimulation {
         record(.restore)
         if backups[chosen].wasRestored { record(.restoreOfSameBackup) }
         if backups[chosen].keyspace.history.origin != nil { record(.restoreOfRestoredCluster) }
-        if random.chance(60_000) { setWrongClock() }
-        let exception = founders.count > 1 && random.chance(700_000) ? random.pick(founders) : nil
+        if random.happens(60_000) { setWrongClock() }
+        let exception = founders.count > 1 && random.happens(700_000) ? random.pick(founders) : nil
         for machine in machines where machine !== exception {
             if machine.index < founders.count {
                 restoreMember(machine, from: chosen)
-            } else if machine.isInUse, random.coin() {
+            } else if machine.isInUse, random.coinFlip() {
                 moveDirectoryAside(machine)
                 start(machine, after: .seconds(1) + drawDowntime())
             } else if machine.isInUse {
@@ -126,7 +126,7 @@ extension LifecycleSimulation {
             }
         }
         if let exception { mishandle(exception, inRestoreOf: chosen) }
-        interruptedRestore = random.chance(300_000) ? chosen : nil
+        interruptedRestore = random.happens(300_000) ? chosen : nil
     }
 
     /// Called when a node has written the identity of a restored history. In some runs the node crashes
@@ -138,7 +138,7 @@ extension LifecycleSimulation {
         after(.microseconds(1), in: process) {
             self.record(.interruptedRestore, process.machine)
             self.crash(process.machine)
-            guard self.random.coin() else { return }
+            guard self.random.coinFlip() else { return }
             for machine in self.founders where machine !== process.machine {
                 self.restoreMember(machine, from: backup)
             }
@@ -155,13 +155,13 @@ extension LifecycleSimulation {
         default:
             record(.lateRestore, machine)
             restoreMember(machine, from: backup)
-            start(machine, after: random.span(.seconds(1), .seconds(5)))
+            start(machine, after: random.duration(.seconds(1), .seconds(5)))
         }
     }
 
     private func keepOldNode(_ machine: LifecycleMachine) {
         record(.restoreBesideOldNode, machine)
-        guard random.coin() else { return }
+        guard random.coinFlip() else { return }
         stop(machine)
         start(machine, after: drawDowntime())
     }
@@ -174,11 +174,11 @@ extension LifecycleSimulation {
         keyspace.beginNewHistory()
         ledger.recordRestore(of: backups[backup].keyspace.history, as: keyspace.history)
         trace("\(machine.name) is restored from backup \(backup) as \(keyspace.history)")
-        fill(
+        writeState(
             machine, as: founderIDs[machine.index], with: keyspace, Configuration(voters: founderIDs),
             hasVote: true)
         machine.replaces = nil
-        start(machine, after: random.magnitude(.milliseconds(10), .milliseconds(500)))
+        start(machine, after: random.logUniform(.milliseconds(10), .milliseconds(500)))
     }
 
     private func setWrongClock() {

@@ -149,7 +149,7 @@ extension LifecycleSimulation {
 
     /// D2: in some runs a replica's state is corrupted. It must go out of service and then rejoin.
     private func corruptReplica() {
-        guard processes.count > 2, random.chance(300_000) else { return verifyProgress() }
+        guard processes.count > 2, random.happens(300_000) else { return verifyProgress() }
         let victim = random.pick(processes)
         record(.corruption, victim.machine)
         victim.isCorrupted = true

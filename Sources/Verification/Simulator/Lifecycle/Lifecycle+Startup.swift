@@ -13,14 +13,14 @@ extension LifecycleSimulation {
 
     var founderIDs: [NodeID] { founders.map { NodeID(UInt64($0.index + 1)) } }
 
-    func start(_ machine: LifecycleMachine, after delay: Instant.Span = .milliseconds(10)) {
+    func start(_ machine: LifecycleMachine, after delay: Instant.TimeAmount = .milliseconds(10)) {
         guard machine.process == nil else { return }
         machine.isInUse = true
         machine.generation += 1
         retryStart(machine, after: delay, admitted: nil)
     }
 
-    private func retryStart(_ machine: LifecycleMachine, after delay: Instant.Span, admitted: NodeID?) {
+    private func retryStart(_ machine: LifecycleMachine, after delay: Instant.TimeAmount, admitted: NodeID?) {
         let generation = machine.generation
         after(delay) {
             guard machine.generation == generation else { return }
@@ -31,13 +31,13 @@ extension LifecycleSimulation {
 
     /// A node with an empty directory looks for a running cluster. `admitted` is its id if it has joined.
     private func discover(_ machine: LifecycleMachine, admitted: NodeID?) {
-        let heard = processes.filter {
+        let reachable = processes.filter {
             network.connects(machine, $0.machine) && $0.isServing
                 && $0.node.replica.keyspace.memberList.version > 0
         }
-        let sources = heard.filter { $0.node.replica.raft.leader != nil }
+        let sources = reachable.filter { $0.node.replica.raft.leader != nil }
         guard !sources.isEmpty else {
-            guard machine.index < founders.count, founders.count > 1 || heard.isEmpty else {
+            guard machine.index < founders.count, founders.count > 1 || reachable.isEmpty else {
                 return retryStart(machine, after: .milliseconds(300), admitted: admitted)
             }
             return launch(machine)
@@ -52,19 +52,19 @@ extension LifecycleSimulation {
         if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
         let isNew = member.id == admitted
         record(isNew ? .join : .rejoinFromCheckpoint, machine)
-        fill(machine, as: member.id, with: keyspace, source.node.replica.configuration, hasVote: isNew)
-        retryStart(machine, after: random.magnitude(.milliseconds(1), .milliseconds(500)), admitted: nil)
+        writeState(machine, as: member.id, with: keyspace, source.node.replica.configuration, hasVote: isNew)
+        retryStart(machine, after: random.logUniform(.milliseconds(1), .milliseconds(500)), admitted: nil)
     }
 
     private func requestAdmission(of machine: LifecycleMachine, at source: NodeProcess) {
-        var wishes = [MemberWish { ($0.name, $0.presence, $0.url) = (machine.name, .new, machine.url) }]
+        var specs = [MemberSpec { ($0.name, $0.presence, $0.url) = (machine.name, .new, machine.url) }]
         if let old = machine.replaces {
-            wishes.insert(MemberWish { ($0.name, $0.presence, $0.part) = (old, .known, .leaver) }, at: 0)
+            specs.insert(MemberSpec { ($0.name, $0.presence, $0.role) = (old, .known, .leaver) }, at: 0)
         }
         let (generation, history) = (machine.generation, source.stamp)
-        write(.act(ChangeMembers { $0.wishes = wishes }), at: source) { outcome in
+        write(.act(ChangeMembers { $0.specs = specs }), at: source) { outcome in
             guard machine.generation == generation else { return }
-            let member = outcome?.given(ClusterMembers.self)?.member(named: machine.name)
+            let member = outcome?.output(ClusterMembers.self)?.member(named: machine.name)
             if member != nil, machine.replaces != nil { self.record(.replacement, machine) }
             machine.replaces = nil
             // The id is new only in the history that has issued it.
@@ -74,13 +74,13 @@ extension LifecycleSimulation {
     }
 
     /// Writes a state into the machine's empty directory.
-    func fill(
+    func writeState(
         _ machine: LifecycleMachine, as id: NodeID, with keyspace: Keyspace, _ members: Configuration,
         hasVote: Bool
     ) {
         let directory = machine.directory
         do throws(RestoreError) {
-            try refound(
+            try seedDataDirectory(
                 settings(machine, id), with: keyspace,
                 at: LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm), members: members,
                 diskNumber: random.next(), salt: 1, hasVote: hasVote, on: directory.disk)
@@ -93,7 +93,7 @@ extension LifecycleSimulation {
 
     private func settings(_ machine: LifecycleMachine, _ id: NodeID) -> RestoreSettings {
         var settings = RestoreSettings(
-            dataDirectory: DataDirectory.path, nodeName: machine.name, cluster: Self.cluster,
+            dataDirectory: SimulatedDataDirectory.path, nodeName: machine.name, cluster: Self.cluster,
             voters: founderIDs.contains(id) ? founderIDs : [], options: Raft.Options(id: id))
         settings.replicaLimits.checkpointLogBytes = checkpointLogBytes
         settings.replicaLimits.digestInterval = .seconds(1)
@@ -130,10 +130,12 @@ extension LifecycleSimulation {
         machine.generation += 1
         guard let process = machine.process else { return }
         trace("\(process.summary) stops")
-        let losesPower = random.coin()
+        let losesPower = random.coinFlip()
         (process.isAlive, machine.process) = (false, nil)
         process.directory.disk.crash(using: &random, power: losesPower)
-        for (_, held) in process.held.sorted(by: { $0.key < $1.key }) { abort(held.call, reached: true) }
+        for (_, held) in process.pendingPeerRequests.sorted(by: { $0.key < $1.key }) {
+            abort(held.call, reached: true)
+        }
         for (_, completion) in process.writes.sorted(by: { $0.key < $1.key }) { completion(nil) }
         process.forgetRequests()
         guard !losesPower else { return }

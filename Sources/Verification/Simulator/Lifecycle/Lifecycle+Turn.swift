@@ -15,7 +15,7 @@ extension LifecycleSimulation {
 
     func turn(_ process: NodeProcess) {
         let wall = wall(process.machine)
-        if !process.entitlement.isSettled { advanceEntitlement(process, wall) }
+        if !process.voteEligibility.isSettled { advanceVoteEligibility(process, wall) }
         if process.isLeader, now >= process.proposesAt { proposeSetup(process) }
         if process.node.deadline <= now { process.node.step(.timeout, at: now, wall: wall) }
         var effects: [NodeEffect] = []
@@ -30,8 +30,8 @@ extension LifecycleSimulation {
 
     private func scheduleWake(_ process: NodeProcess) {
         var deadline = process.node.deadline
-        if !process.entitlement.isSettled {
-            deadline = min(deadline, process.entitlement.deadline(of: process.node))
+        if !process.voteEligibility.isSettled {
+            deadline = min(deadline, process.voteEligibility.deadline(of: process.node))
         }
         let due = max(deadline, now + .microseconds(200))
         guard due < process.wakeAt else { return }
@@ -43,13 +43,14 @@ extension LifecycleSimulation {
         }
     }
 
-    private func advanceEntitlement(_ process: NodeProcess, _ wall: WallTime) {
-        for (peer, number) in process.entitlement.questions(at: now) {
-            askStanding(peer, number, from: process)
+    private func advanceVoteEligibility(_ process: NodeProcess, _ wall: WallTime) {
+        for (peer, number) in process.voteEligibility.dueQueries(at: now) {
+            requestPeerState(peer, number, from: process)
         }
-        let news = process.entitlement.progress(
-            &process.node, at: now, wall: wall, folder: DataDirectory.path, on: process.directory.disk)
-        if news == .isBack { record(.voteRegained, process.machine) }
+        let event = process.voteEligibility.progress(
+            &process.node, at: now, wall: wall, directory: SimulatedDataDirectory.path,
+            on: process.directory.disk)
+        if event == .rejoined { record(.voteRegained, process.machine) }
     }
 
     /// Makes a leader raise the format level once all members are up, and then record the founders.
@@ -60,7 +61,7 @@ extension LifecycleSimulation {
             operation = .coordinate(.agree(.newest))
         } else if process.node.replica.keyspace.memberList.version == 0 {
             let members = zip(founderIDs, founders).map { ClusterMember(id: $0, name: $1.name, url: $1.url) }
-            operation = .act(FoundMembers { $0.members = members })
+            operation = .act(BootstrapMembers { $0.members = members })
         } else {
             return process.proposesAt = .never
         }
@@ -73,7 +74,7 @@ extension LifecycleSimulation {
         case .log(let command):
             if case .persist(let persist) = command { recordEntries(of: persist, process) }
             if process.log.inbox.isEmpty {
-                after(random.magnitude(.microseconds(200), .milliseconds(20)), in: process) {
+                after(random.logUniform(.microseconds(200), .milliseconds(20)), in: process) {
                     self.writeLog(process)
                 }
             }
@@ -84,7 +85,7 @@ extension LifecycleSimulation {
             }
             process.checkpoints.inbox.append(command)
         case .post(let envelope): post(envelope, from: process)
-        case .answer(let request, let envelope, _): answer(request, with: envelope, from: process)
+        case .respond(let request, let envelope, _): respond(request, with: envelope, from: process)
         case .fetch(let id, let reference, let source): fetch(id, reference, from: source, for: process)
         case .cancelFetch: break  // The node ignores the late result.
         case .client(let effect): respond(effect, process)
@@ -101,8 +102,8 @@ extension LifecycleSimulation {
         process.log.inbox = []
         var reports: [LogReport] = []
         do throws(WALError) {
-            _ = try process.log.keeper.write(commands, at: now, into: &reports)
-            _ = try process.log.keeper.finish(at: now, into: &reports)
+            _ = try process.log.manager.write(commands, at: now, into: &reports)
+            _ = try process.log.manager.finish(at: now, into: &reports)
         } catch {
             return fail(Violation(invariant: "V6", details: "\(process.summary) can't write: \(error)"))
         }
@@ -125,10 +126,10 @@ extension LifecycleSimulation {
         let (thread, commands) = (process.checkpoints, process.checkpoints.inbox)
         thread.inbox = []
         var reports: [CheckpointReport] = []
-        _ = thread.keeper.take(commands, at: now, into: &reports)
-        while thread.keeper.wake != .never {
-            let due = thread.keeper.wake
-            thread.keeper.write(at: due, into: &reports)
+        _ = thread.manager.handle(commands, at: now, into: &reports)
+        while thread.manager.deadline != .never {
+            let due = thread.manager.deadline
+            thread.manager.write(at: due, into: &reports)
         }
         for report in reports {
             if case .written = report { statistics.checkpoints += 1 }

@@ -12,9 +12,9 @@ final class LifecycleMachine {
     let url: String
     /// How far its wall clock is from the others', in milliseconds.
     let skew: Int64
-    var directory: DataDirectory
+    var directory: SimulatedDataDirectory
     /// Directories that the operator has moved aside.
-    var oldDirectories: [DataDirectory] = []
+    var oldDirectories: [SimulatedDataDirectory] = []
     var process: NodeProcess?
     /// Whether the operator has ever started it and not retired it since.
     var isInUse = false
@@ -23,17 +23,17 @@ final class LifecycleMachine {
     /// The member that it is to replace when it joins.
     var replaces: String?
 
-    init(index: Int, random: inout SeededGenerator) {
+    init(index: Int, random: inout SeededRandom) {
         self.index = index
         name = "n\(index + 1)"
         url = "http://\(name):1"
         skew = Int64(random.number(in: -20...20))
-        directory = DataDirectory(seed: random.next())
+        directory = SimulatedDataDirectory(seed: random.next())
     }
 }
 
 /// A data directory, and the ghost state that moves with it.
-final class DataDirectory {
+final class SimulatedDataDirectory {
     static let path = "/data/n"
 
     let disk: SimulatedDisk
@@ -53,7 +53,7 @@ final class DataDirectory {
         let term: Term
     }
 
-    init(seed: UInt64) { disk = SimulatedDisk(seed: seed, folders: ["/data"]) }
+    init(seed: UInt64) { disk = SimulatedDisk(seed: seed, directories: ["/data"]) }
 
     /// Whether it holds the first entries of a bootstrap, but no identity that shows which bootstrap.
     var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
@@ -68,13 +68,13 @@ struct LifecycleBackup {
 /// A running `parley serve`.
 final class NodeProcess {
     unowned let machine: LifecycleMachine
-    let directory: DataDirectory
+    let directory: SimulatedDataDirectory
     let id: NodeID
     var node: Node
-    var entitlement: Entitlement
+    var voteEligibility: VoteEligibility
     let log: LogThread
     let checkpoints: CheckpointThread
-    private let lock: FolderHolder
+    private let lock: DirectoryHolder
 
     var isAlive = true
     /// Whether its state was corrupted on purpose.
@@ -85,7 +85,7 @@ final class NodeProcess {
     /// The machine of each peer that has contacted it.
     var peerMachines: [NodeID: Int] = [:]
     /// Peer requests that await their response.
-    var held: [UInt64: (call: PeerCall, batch: UInt64)] = [:]
+    var pendingPeerRequests: [UInt64: (call: PeerCall, batch: UInt64)] = [:]
     /// The completion handler of each write. The outcome is nil if the write failed.
     var writes: [UInt64: (Outcome?) -> Void] = [:]
     /// For each read, the revision that was acknowledged before it began.
@@ -99,25 +99,25 @@ final class NodeProcess {
         founders: [NodeID], incarnation: UInt64, at now: Instant
     ) {
         let replica = restored.replica
-        let own = replica.raft.id
+        let ownID = replica.raft.id
         let members = replica.keyspace.memberList.version > 0 ? replica.members.map(\.id) : founders
-        let peers = members.filter { $0 != own }
+        let peers = members.filter { $0 != ownID }
         self.machine = machine
         directory = machine.directory
-        id = own
+        id = ownID
         node = Node(cluster: cluster, peers: peers, replica: replica, incarnation: incarnation)
-        entitlement = Entitlement(
-            own: own, peers: peers, standing: restored.standing, newDisk: restored.newDisk, at: now)
+        voteEligibility = VoteEligibility(
+            localID: ownID, peers: peers, voterState: restored.voterState, newDisk: restored.newDisk, at: now)
         log = LogThread(restored.log)
-        checkpoints = CheckpointThread(CheckpointKeeper(store: restored.checkpoints, cluster: cluster))
-        lock = FolderHolder(restored.folder)
+        checkpoints = CheckpointThread(CheckpointManager(store: restored.checkpoints, cluster: cluster))
+        lock = DirectoryHolder(restored.directory)
     }
 
     var stamp: HistoryStamp { node.replica.keyspace.history }
     var isServing: Bool { node.outOfService == nil && !node.isRemoved }
     var isLeader: Bool { node.replica.raft.role == .leader }
 
-    func forgetRequests() { (held, writes) = ([:], [:]) }
+    func forgetRequests() { (pendingPeerRequests, writes) = ([:], [:]) }
 
     /// One line for traces and failures.
     var summary: String {

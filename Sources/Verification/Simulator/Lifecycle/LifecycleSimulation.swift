@@ -17,7 +17,7 @@ public final class LifecycleSimulation {
         public let statistics: Statistics
     }
 
-    var random: SeededGenerator
+    var random: SeededRandom
     var now = Instant(nanoseconds: 1_000_000_000)
     var hash = TraceHash()
     var statistics = Statistics()
@@ -45,12 +45,12 @@ public final class LifecycleSimulation {
 
     /// Prepares the run of a seed. `trace` receives a line for each notable step.
     public init(seed: UInt64, trace: ((String) -> Void)? = nil) {
-        var random = SeededGenerator(seed: seed)
+        var random = SeededRandom(seed: seed)
         machines = (0..<5).map { LifecycleMachine(index: $0, random: &random) }
-        founders = Array(machines.prefix(random.coin() ? 1 : 3))
-        checkpointLogBytes = random.magnitude(1_024...65_536)
-        network.lossPerMillion = random.coin() ? 0 : random.magnitude(1_000...50_000)
-        network.maxDelay = random.magnitude(.milliseconds(1), .milliseconds(60))
+        founders = Array(machines.prefix(random.coinFlip() ? 1 : 3))
+        checkpointLogBytes = random.logUniform(1_024...65_536)
+        network.lossPerMillion = random.coinFlip() ? 0 : random.logUniform(1_000...50_000)
+        network.maxDelay = random.logUniform(.milliseconds(1), .milliseconds(60))
         self.random = random
         tracer = trace
     }
@@ -58,15 +58,15 @@ public final class LifecycleSimulation {
     /// Runs until the cluster has recovered or an invariant is violated.
     public func run() -> Result {
         record(founders.count == 1 ? .bootstrapOfOne : .bootstrapOfThree)
-        for machine in founders { start(machine, after: random.span(.zero, .milliseconds(300))) }
+        for machine in founders { start(machine, after: random.duration(.zero, .milliseconds(300))) }
         if founders.count == 1 {
-            for machine in machines[1...2] where random.chance(850_000) {
-                start(machine, after: random.span(.milliseconds(300), .seconds(1)))
+            for machine in machines[1...2] where random.happens(850_000) {
+                start(machine, after: random.duration(.milliseconds(300), .seconds(1)))
             }
         }
         sendClientRequests()
         after(.seconds(2)) { self.operate(steps: self.random.number(in: 5...11)) }
-        while !isOver, let (time, action) = queue.take() {
+        while !isOver, let (time, action) = queue.popFirst() {
             now = Instant(nanoseconds: time)
             statistics.events += 1
             action()
@@ -78,12 +78,12 @@ public final class LifecycleSimulation {
         return Result(violation: violation, at: now, hash: hash, statistics: statistics)
     }
 
-    func after(_ delay: Instant.Span, _ action: @escaping () -> Void) {
+    func after(_ delay: Instant.TimeAmount, _ action: @escaping () -> Void) {
         queue.add(action, at: (now + delay).nanoseconds)
     }
 
     /// Runs an action later, unless the process has ended by then.
-    func after(_ delay: Instant.Span, in process: NodeProcess, _ action: @escaping () -> Void) {
+    func after(_ delay: Instant.TimeAmount, in process: NodeProcess, _ action: @escaping () -> Void) {
         after(delay) { if process.isAlive { action() } }
     }
 

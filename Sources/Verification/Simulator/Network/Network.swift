@@ -6,35 +6,35 @@ struct Network {
     /// The behaviour of the links. It is reset to the defaults when the faults end.
     var plan: NetworkPlan
     var links: [SimulatedLink] = []
-    var posts = Posts()
+    var requests = RequestTable()
     var fetches: [FetchState] = []
-    var questions: [QuestionState] = []
+    var peerStateRequests: [PeerStateRequest] = []
     /// The additional loss rate from planned faults, per million.
     var extraLoss = 0
     /// The delays after which planned faults duplicate requests.
-    var extraCopies: [Instant.Span] = []
+    var duplicateDelays: [Instant.TimeAmount] = []
     /// The additional delay from planned faults.
-    var extraDelay = Instant.Span.zero
+    var extraDelay = Instant.TimeAmount.zero
     /// Each machine's bandwidth limit, while it has one.
-    var thinLines: [(outward: ThinLine, inward: ThinLine)?]
+    var throttledLinks: [(outward: ThrottledLink, inward: ThrottledLink)?]
 
     init(count: Int, plan: NetworkPlan, seed: UInt64) {
         self.count = count
         self.plan = plan
-        thinLines = Array(repeating: nil, count: count)
-        var random = SeededGenerator(seed: seed)
+        throttledLinks = Array(repeating: nil, count: count)
+        var random = SeededRandom(seed: seed)
         for _ in 0..<count * count { links.append(SimulatedLink(seed: random.next())) }
     }
 
-    func place(_ from: Int, _ to: Int) -> Int { from * count + to }
+    func linkIndex(_ from: Int, _ to: Int) -> Int { from * count + to }
 
     /// Returns whether a partition cuts the link.
-    func isCut(_ from: Int, _ to: Int) -> Bool { links[place(from, to)].cuts > 0 }
+    func isCut(_ from: Int, _ to: Int) -> Bool { links[linkIndex(from, to)].cuts > 0 }
 
     /// Returns the arrival time of a message sent now.
-    mutating func arrival(on link: Int, at time: Int64) -> Int64 {
-        var delay = plan.least + links[link].random.exponential(plan.mean)
-        if plan.heavyTail > 0, links[link].random.chance(plan.heavyTail) { delay = delay * 50 }
+    mutating func arrivalTime(on link: Int, at time: Int64) -> Int64 {
+        var delay = plan.minDelay + links[link].random.exponential(plan.meanExtraDelay)
+        if plan.heavyTail > 0, links[link].random.happens(plan.heavyTail) { delay = delay * 50 }
         if extraDelay > .zero { delay = delay + links[link].random.exponential(extraDelay) }
         var arrival = time + delay.nanoseconds
         if !plan.reorders { arrival = max(arrival, links[link].lastArrival + 1) }
@@ -43,8 +43,8 @@ struct Network {
     }
 
     /// Decides whether a message sent now is lost.
-    mutating func loses(on link: Int) -> Bool {
+    mutating func dropsMessage(on link: Int) -> Bool {
         let rate = plan.loss + extraLoss
-        return links[link].cuts > 0 || (rate > 0 && links[link].random.chance(rate))
+        return links[link].cuts > 0 || (rate > 0 && links[link].random.happens(rate))
     }
 }

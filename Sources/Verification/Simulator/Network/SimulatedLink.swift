@@ -4,13 +4,13 @@ import Primitives
 /// node's requests.
 struct SimulatedLink: Sendable {
     /// The link's own random stream, so that traffic on one link does not affect the others.
-    var random: SeededGenerator
+    var random: SeededRandom
     /// The number of partitions that cut the link.
     var cuts = 0
     /// The number of faults that clog the link.
     var clogs = 0
     /// The messages held back by a clog, in the order sent.
-    var held: [Due] = []
+    var held: [ScheduledEvent] = []
     /// The arrival time of the last message sent, to keep later ones in order.
     var lastArrival: Int64 = 0
 
@@ -19,103 +19,103 @@ struct SimulatedLink: Sendable {
     /// Whether the sender has a working connection.
     var isEstablished = false
     /// Whether the receiver has an open connection.
-    var isSeen = false
+    var isOpenAtReceiver = false
     /// The time until which requests fail immediately, after a failure to connect.
-    var restsUntil: Int64 = 0
-    private var rest: Int64 = 0
+    var backoffUntil: Int64 = 0
+    private var backoff: Int64 = 0
     /// The requests without a response, oldest first. Those that have completed since are skipped.
-    var open: [PostID] = []
+    var pending: [SimulatedRequestID] = []
     /// Whether a check for timeouts is scheduled.
-    var isSwept = false
+    var isSweepScheduled = false
 
-    init(seed: UInt64) { random = SeededGenerator(seed: seed) }
+    init(seed: UInt64) { random = SeededRandom(seed: seed) }
 
     /// Backs off as the production transport does: each consecutive failure to connect doubles the delay,
     /// from 20 ms up to 100 ms.
     mutating func becomeUnreachable(at time: Int64) {
         isEstablished = false
-        guard restsUntil <= time else { return }
-        rest = rest == 0 ? 20_000_000 : min(2 * rest, 100_000_000)
-        restsUntil = time + rest
+        guard backoffUntil <= time else { return }
+        backoff = backoff == 0 ? 20_000_000 : min(2 * backoff, 100_000_000)
+        backoffUntil = time + backoff
     }
 
     mutating func becomeReachable() {
         isEstablished = true
-        rest = 0
-        restsUntil = 0
+        backoff = 0
+        backoffUntil = 0
     }
 }
 
 /// Identifies a peer request in flight. Slots are reused with a new generation.
-struct PostID: Sendable, Equatable {
-    var place: Int32
+struct SimulatedRequestID: Sendable, Equatable {
+    var slot: Int32
     var generation: Int32
 }
 
 /// A request from one node to another, with its response.
-struct Post {
+struct SimulatedRequest {
     var generation: Int32 = 0
     var from = 0
     var to = 0
     /// The sender's incarnation.
-    var life = 0
+    var incarnation = 0
     var batch: UInt64 = 0
     /// The time when the request was sent, or when its transfer over a low-bandwidth link ends.
-    var moved: Int64 = 0
+    var lastProgressAt: Int64 = 0
     var body: [UInt8] = []
     /// The response body in flight; nil if it has no messages.
-    var answer: [UInt8]?
+    var response: [UInt8]?
     /// The number of scheduled events that refer to this request.
-    var underWay = 0
+    var eventsInFlight = 0
     /// Whether the sender has received a response or given up.
     var isClosed = true
     /// Whether the sender, when its connection breaks, must assume that the request may have arrived.
-    var reached = true
+    var mayHaveArrived = true
     /// Whether the response rejects the whole batch.
-    var isRefused = false
+    var isRejected = false
     /// Whether the response reports that the sender was removed from the cluster.
-    var tellsRemoval = false
+    var reportsRemoval = false
     /// The receiver's incarnation that got each copy; 0 if the copy has not arrived.
-    var taken = (first: 0, second: 0)
+    var receivedBy = (first: 0, second: 0)
     /// Whether the receiver has responded to each copy.
-    var isAnswered = (first: false, second: false)
+    var hasResponded = (first: false, second: false)
 
-    var id: PostID { PostID(place: -1, generation: generation) }
+    var id: SimulatedRequestID { SimulatedRequestID(slot: -1, generation: generation) }
 }
 
 /// All peer requests in flight.
-struct Posts {
-    private(set) var all: [Post] = []
+struct RequestTable {
+    private(set) var all: [SimulatedRequest] = []
     private var free: [Int32] = []
 
-    subscript(id: PostID) -> Post {
-        _read { yield all[Int(id.place)] }
-        _modify { yield &all[Int(id.place)] }
+    subscript(id: SimulatedRequestID) -> SimulatedRequest {
+        _read { yield all[Int(id.slot)] }
+        _modify { yield &all[Int(id.slot)] }
     }
 
-    func contains(_ id: PostID) -> Bool { all[Int(id.place)].generation == id.generation }
+    func contains(_ id: SimulatedRequestID) -> Bool { all[Int(id.slot)].generation == id.generation }
 
-    mutating func insert(_ post: Post) -> PostID {
-        var post = post
-        post.isClosed = false
-        if let place = free.popLast() {
-            post.generation = all[Int(place)].generation + 1
-            all[Int(place)] = post
-            return PostID(place: place, generation: post.generation)
+    mutating func insert(_ request: SimulatedRequest) -> SimulatedRequestID {
+        var request = request
+        request.isClosed = false
+        if let slot = free.popLast() {
+            request.generation = all[Int(slot)].generation + 1
+            all[Int(slot)] = request
+            return SimulatedRequestID(slot: slot, generation: request.generation)
         }
-        post.generation = 1
-        all.append(post)
-        return PostID(place: Int32(all.count - 1), generation: 1)
+        request.generation = 1
+        all.append(request)
+        return SimulatedRequestID(slot: Int32(all.count - 1), generation: 1)
     }
 
     /// Frees the request's slot if the sender is no longer waiting and no event refers to it.
-    mutating func release(_ id: PostID) {
-        let place = Int(id.place)
-        guard all[place].isClosed, all[place].underWay == 0 else { return }
-        all[place].generation += 1
-        all[place].body = []
-        all[place].answer = nil
-        free.append(id.place)
+    mutating func release(_ id: SimulatedRequestID) {
+        let slot = Int(id.slot)
+        guard all[slot].isClosed, all[slot].eventsInFlight == 0 else { return }
+        all[slot].generation += 1
+        all[slot].body = []
+        all[slot].response = nil
+        free.append(id.slot)
     }
 }
 
@@ -123,7 +123,7 @@ struct Posts {
 struct FetchState {
     var generation: Int32 = 0
     var node = 0
-    var life = 0
+    var incarnation = 0
     var id: UInt64 = 0
     var source = 0
     var index: UInt64 = 0
@@ -134,5 +134,5 @@ struct FetchState {
     var attempt: Int32 = 0
     var isOpen = false
     /// The chunk in flight, and the size of the snapshot.
-    var part: (bytes: [UInt8]?, offset: UInt64, total: UInt64)?
+    var chunk: (bytes: [UInt8]?, offset: UInt64, total: UInt64)?
 }

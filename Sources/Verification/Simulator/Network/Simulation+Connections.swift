@@ -7,65 +7,66 @@ extension Simulation {
     /// Closes the connections of a process that has ended. Peers notice this unless the machine lost power.
     func closeConnections(of node: SimulatedNode) {
         for other in nodes.indices where other != node.index {
-            let (out, back) = (network.place(node.index, other), network.place(other, node.index))
+            let (out, back) = (network.linkIndex(node.index, other), network.linkIndex(other, node.index))
             // The node no longer waits for its own requests, but they may still arrive.
-            for id in openPosts(on: out) {
-                network.posts[id].isClosed = true
-                network.posts.release(id)
+            for id in pendingRequests(on: out) {
+                network.requests[id].isClosed = true
+                network.requests.release(id)
             }
-            network.links[out].open = []
+            network.links[out].pending = []
             network.links[out].isEstablished = false
-            network.links[out].restsUntil = 0
-            if !node.isDark {
-                if network.links[out].isSeen, network.links[out].cuts == 0, nodes[other].isAlive {
-                    let arrival = network.arrival(on: out, at: time)
+            network.links[out].backoffUntil = 0
+            if !node.isPoweredOff {
+                if network.links[out].isOpenAtReceiver, network.links[out].cuts == 0, nodes[other].isAlive {
+                    let arrival = network.arrivalTime(on: out, at: time)
                     queue.add(
                         .disconnected(
-                            node: Int32(other), life: Int32(nodes[other].life), peer: Int32(node.index)),
+                            node: Int32(other), incarnation: Int32(nodes[other].incarnation),
+                            peer: Int32(node.index)),
                         at: arrival)
                 }
                 // Fail the requests that the node has received and not responded to.
-                for id in openPosts(on: back) where network.posts[id].taken.first > 0 {
+                for id in pendingRequests(on: back) where network.requests[id].receivedBy.first > 0 {
                     guard network.links[out].cuts == 0 else { continue }
-                    network.posts[id].reached = true
-                    network.posts[id].underWay += 1
+                    network.requests[id].mayHaveArrived = true
+                    network.requests[id].eventsInFlight += 1
                     queue.add(
-                        .broken(post: id.place, generation: id.generation),
-                        at: network.arrival(on: out, at: time))
+                        .broken(post: id.slot, generation: id.generation),
+                        at: network.arrivalTime(on: out, at: time))
                 }
             }
-            network.links[out].isSeen = false
-            network.links[back].isSeen = false
+            network.links[out].isOpenAtReceiver = false
+            network.links[back].isOpenAtReceiver = false
         }
         closeFetches(of: node)
     }
 
-    private func openPosts(on link: Int) -> [PostID] {
-        network.links[link].open.filter { network.posts.contains($0) && !network.posts[$0].isClosed }
+    private func pendingRequests(on link: Int) -> [SimulatedRequestID] {
+        network.links[link].pending.filter { network.requests.contains($0) && !network.requests[$0].isClosed }
     }
 
-    func hearDisconnected(_ index: Int, _ life: Int, of peer: Int) {
+    func handleDisconnect(_ index: Int, _ incarnation: Int, of peer: Int) {
         let node = nodes[index]
-        guard node.isAlive, node.life == life else { return }
+        guard node.isAlive, node.incarnation == incarnation else { return }
         // The peer may have reconnected meanwhile.
-        guard !network.links[network.place(peer, index)].isSeen else { return }
+        guard !network.links[network.linkIndex(peer, index)].isOpenAtReceiver else { return }
         deliver(.event(.peerDisconnected(nodes[peer].id)), to: node)
     }
 
     /// Breaks all connections between two nodes. Both detect it.
     func reset(_ a: Int, _ b: Int) {
         for (from, to) in [(a, b), (b, a)] where from != to {
-            let link = network.place(from, to)
-            for id in openPosts(on: link) {
-                network.posts[id].reached = true
-                network.posts[id].underWay += 1
-                queue.add(.broken(post: id.place, generation: id.generation), at: time + 1_000)
+            let link = network.linkIndex(from, to)
+            for id in pendingRequests(on: link) {
+                network.requests[id].mayHaveArrived = true
+                network.requests[id].eventsInFlight += 1
+                queue.add(.broken(post: id.slot, generation: id.generation), at: time + 1_000)
             }
             network.links[link].isEstablished = false
-            guard network.links[link].isSeen, nodes[to].isAlive else { continue }
-            network.links[link].isSeen = false
+            guard network.links[link].isOpenAtReceiver, nodes[to].isAlive else { continue }
+            network.links[link].isOpenAtReceiver = false
             queue.add(
-                .disconnected(node: Int32(to), life: Int32(nodes[to].life), peer: Int32(from)),
+                .disconnected(node: Int32(to), incarnation: Int32(nodes[to].incarnation), peer: Int32(from)),
                 at: time + 2_000)
         }
     }
@@ -74,6 +75,6 @@ extension Simulation {
     func unclog(_ link: Int) {
         let held = network.links[link].held
         network.links[link].held = []
-        for due in held { queue.add(due, at: network.arrival(on: link, at: time)) }
+        for event in held { queue.add(event, at: network.arrivalTime(on: link, at: time)) }
     }
 }

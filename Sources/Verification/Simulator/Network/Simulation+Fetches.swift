@@ -7,78 +7,79 @@ import Primitives
 extension Simulation {
     /// The bit that distinguishes a chunk request from other peer requests.
     private static var fetchBit: UInt64 { 1 << 63 }
-    private static var partTimeout: Int64 { 30_000_000_000 }
+    private static var chunkTimeout: Int64 { 30_000_000_000 }
 
     func fetch(_ id: UInt64, _ reference: SnapshotReference, from source: NodeID, _ node: SimulatedNode) {
         let target = Int(source.rawValue) - 1
         guard nodes.indices.contains(target) else { return }
         var state = FetchState(
-            node: node.index, life: node.life, id: id, source: target,
+            node: node.index, incarnation: node.incarnation, id: id, source: target,
             index: reference.position.index.rawValue,
             term: reference.position.term.rawValue)
         state.isOpen = true
-        var place = network.fetches.firstIndex { !$0.isOpen }
-        if let place {
-            state.generation = network.fetches[place].generation + 1
-            network.fetches[place] = state
+        var slot = network.fetches.firstIndex { !$0.isOpen }
+        if let slot {
+            state.generation = network.fetches[slot].generation + 1
+            network.fetches[slot] = state
         } else {
             state.generation = 1
-            place = network.fetches.count
+            slot = network.fetches.count
             network.fetches.append(state)
         }
-        ask(place ?? 0)
+        requestChunk(slot ?? 0)
     }
 
     func cancelFetch(_ id: UInt64, of node: SimulatedNode) {
-        for place in network.fetches.indices {
-            let state = network.fetches[place]
-            if state.isOpen, state.node == node.index, state.life == node.life, state.id == id {
-                network.fetches[place].isOpen = false
+        for slot in network.fetches.indices {
+            let state = network.fetches[slot]
+            if state.isOpen, state.node == node.index, state.incarnation == node.incarnation, state.id == id {
+                network.fetches[slot].isOpen = false
             }
         }
     }
 
     /// Requests the next chunk.
-    private func ask(_ place: Int) {
-        network.fetches[place].attempt += 1
-        let state = network.fetches[place]
-        let link = network.place(state.node, state.source)
+    private func requestChunk(_ slot: Int) {
+        network.fetches[slot].attempt += 1
+        let state = network.fetches[slot]
+        let link = network.linkIndex(state.node, state.source)
         let source = nodes[state.source]
         func fail(after span: Int64) {
             queue.add(
-                .fetchFailed(fetch: Int32(place), generation: state.generation, attempt: state.attempt),
+                .fetchFailed(fetch: Int32(slot), generation: state.generation, attempt: state.attempt),
                 at: time + span)
         }
-        fail(after: Self.partTimeout)
-        if network.isCut(state.node, state.source) || (source.isDark && !source.isAlive) {
+        fail(after: Self.chunkTimeout)
+        if network.isCut(state.node, state.source) || (source.isPoweredOff && !source.isAlive) {
             return fail(after: 1_000_000_000)
         }
         guard source.isAlive else { return fail(after: 1_000_000) }
-        let (loss, failures) = (network.loses(on: link), network.plan.fetchFailures)
-        if loss || (failures > 0 && network.links[link].random.chance(failures)) {
+        let (loss, failures) = (network.dropsMessage(on: link), network.plan.fetchFailures)
+        if loss || (failures > 0 && network.links[link].random.happens(failures)) {
             if isObserved {
-                emit(.lost(Transit(from: state.node, to: state.source, number: state.id, kind: .part)))
+                emit(.lost(Transmission(from: state.node, to: state.source, number: state.id, kind: .part)))
             }
-            return fail(after: network.links[link].random.span(.zero, .seconds(1)).nanoseconds)
+            return fail(after: network.links[link].random.duration(.zero, .seconds(1)).nanoseconds)
         }
-        travel(.ask(fetch: Int32(place), generation: state.generation), on: link)
+        transmit(.chunkRequest(fetch: Int32(slot), generation: state.generation), on: link)
     }
 
-    private func travel(_ due: Due, bytes: Int = 0, on link: Int) {
-        let arrival = network.arrival(on: link, at: time) + network.carry(bytes, on: link, at: time)
+    private func transmit(_ event: ScheduledEvent, bytes: Int = 0, on link: Int) {
+        let arrival =
+            network.arrivalTime(on: link, at: time) + network.transferDelay(bytes, on: link, at: time)
         if network.links[link].clogs > 0 {
-            network.links[link].held.append(due)
+            network.links[link].held.append(event)
         } else {
-            queue.add(due, at: arrival)
+            queue.add(event, at: arrival)
         }
     }
 
-    func arriveAsk(_ place: Int, _ generation: Int32) {
-        let state = network.fetches[place]
+    func receiveChunkRequest(_ slot: Int, _ generation: Int32) {
+        let state = network.fetches[slot]
         guard state.isOpen, state.generation == generation else { return }
         let source = nodes[state.source]
         guard source.isAlive, !network.isCut(state.node, state.source) else { return }
-        let request = Self.fetchBit | UInt64(place) << 32 | UInt64(UInt32(bitPattern: generation))
+        let request = Self.fetchBit | UInt64(slot) << 32 | UInt64(UInt32(bitPattern: generation))
         let position = LogPosition(index: LogIndex(state.index), term: Term(state.term))
         deliver(
             .serve(
@@ -87,66 +88,68 @@ extension Simulation {
     }
 
     /// Sends a chunk that the source node has read.
-    func answerPart(_ request: PeerRequestID, offset: UInt64, _ bytes: [UInt8]?, total: UInt64) {
-        let place = Int((request.rawValue & ~Self.fetchBit) >> 32)
+    func sendChunk(_ request: PeerRequestID, offset: UInt64, _ bytes: [UInt8]?, total: UInt64) {
+        let slot = Int((request.rawValue & ~Self.fetchBit) >> 32)
         let generation = Int32(truncatingIfNeeded: request.rawValue & 0xffff_ffff)
-        guard network.fetches.indices.contains(place) else { return }
-        let state = network.fetches[place]
+        guard network.fetches.indices.contains(slot) else { return }
+        let state = network.fetches[slot]
         guard state.isOpen, state.generation == generation else { return }
-        let link = network.place(state.source, state.node)
+        let link = network.linkIndex(state.source, state.node)
         let failures = network.plan.fetchFailures
-        if network.loses(on: link) || (failures > 0 && network.links[link].random.chance(failures)) {
+        if network.dropsMessage(on: link) || (failures > 0 && network.links[link].random.happens(failures)) {
             if isObserved {
-                emit(.lost(Transit(from: state.source, to: state.node, number: state.id, kind: .part)))
+                emit(.lost(Transmission(from: state.source, to: state.node, number: state.id, kind: .part)))
             }
             // Half of the losses are detected quickly.
-            guard network.links[link].random.coin() else { return }
+            guard network.links[link].random.coinFlip() else { return }
             return queue.add(
-                .fetchFailed(fetch: Int32(place), generation: generation, attempt: state.attempt),
-                at: network.arrival(on: link, at: time))
+                .fetchFailed(fetch: Int32(slot), generation: generation, attempt: state.attempt),
+                at: network.arrivalTime(on: link, at: time))
         }
-        network.fetches[place].part = (bytes, offset, total)
-        travel(.part(fetch: Int32(place), generation: generation), bytes: bytes?.count ?? 0, on: link)
+        network.fetches[slot].chunk = (bytes, offset, total)
+        transmit(.chunk(fetch: Int32(slot), generation: generation), bytes: bytes?.count ?? 0, on: link)
     }
 
-    func arrivePart(_ place: Int, _ generation: Int32) {
-        let state = network.fetches[place]
-        guard state.isOpen, state.generation == generation, let part = state.part else { return }
-        network.fetches[place].part = nil
+    func receiveChunk(_ slot: Int, _ generation: Int32) {
+        let state = network.fetches[slot]
+        guard state.isOpen, state.generation == generation, let chunk = state.chunk else { return }
+        network.fetches[slot].chunk = nil
         guard !network.isCut(state.source, state.node) else { return }
         let node = nodes[state.node]
-        guard node.isAlive, node.life == state.life else { return network.fetches[place].isOpen = false }
+        guard node.isAlive, node.incarnation == state.incarnation else {
+            return network.fetches[slot].isOpen = false
+        }
         // Fail if the snapshot was not found, the offset is wrong, or the file has been replaced.
-        guard let bytes = part.bytes, !bytes.isEmpty, part.offset == state.offset,
-            state.total == nil || state.total == part.total
-        else { return failFetch(place) }
-        hash.add(bytes.count << 32 ^ place)
-        network.fetches[place].total = part.total
-        network.fetches[place].offset += UInt64(bytes.count)
-        let isLast = network.fetches[place].offset >= part.total
-        if isLast { network.fetches[place].isOpen = false } else { ask(place) }
+        guard let bytes = chunk.bytes, !bytes.isEmpty, chunk.offset == state.offset,
+            state.total == nil || state.total == chunk.total
+        else { return failFetch(slot) }
+        hash.add(bytes.count << 32 ^ slot)
+        network.fetches[slot].total = chunk.total
+        network.fetches[slot].offset += UInt64(bytes.count)
+        let isLast = network.fetches[slot].offset >= chunk.total
+        if isLast { network.fetches[slot].isOpen = false } else { requestChunk(slot) }
         deliver(
             .event(.fetched(id: state.id, offset: state.offset, bytes: bytes, isLast: isLast)), to: node)
     }
 
-    func failFetch(_ place: Int) {
-        let state = network.fetches[place]
-        network.fetches[place].isOpen = false
+    func failFetch(_ slot: Int) {
+        let state = network.fetches[slot]
+        network.fetches[slot].isOpen = false
         let node = nodes[state.node]
-        guard node.isAlive, node.life == state.life else { return }
+        guard node.isAlive, node.incarnation == state.incarnation else { return }
         deliver(.event(.fetchFailed(id: state.id)), to: node)
     }
 
     /// Cancels the fetches of a process that has ended. Those that it was serving fail promptly, unless the
     /// machine lost power.
     func closeFetches(of node: SimulatedNode) {
-        for place in network.fetches.indices where network.fetches[place].isOpen {
-            let state = network.fetches[place]
+        for slot in network.fetches.indices where network.fetches[slot].isOpen {
+            let state = network.fetches[slot]
             if state.node == node.index {
-                network.fetches[place].isOpen = false
-            } else if state.source == node.index, !node.isDark {
+                network.fetches[slot].isOpen = false
+            } else if state.source == node.index, !node.isPoweredOff {
                 queue.add(
-                    .fetchFailed(fetch: Int32(place), generation: state.generation, attempt: state.attempt),
+                    .fetchFailed(fetch: Int32(slot), generation: state.generation, attempt: state.attempt),
                     at: time + 1_000_000)
             }
         }

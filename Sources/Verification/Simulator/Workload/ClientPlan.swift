@@ -9,26 +9,25 @@ public struct ClientPlan: Sendable, CustomStringConvertible {
     /// Whether the client switches to another node after a rejection or timeout.
     public internal(set) var failsOver = true
     /// Whether the client sends its requests to the leader, when there is one.
-    public internal(set) var seeksLeader = false
+    public internal(set) var prefersLeader = false
     /// The mean think time between two operations.
-    public internal(set) var think = Instant.Span.milliseconds(100)
+    public internal(set) var thinkTime = Instant.TimeAmount.milliseconds(100)
     /// The request timeout on the node.
-    public internal(set) var timeout = Instant.Span.seconds(2)
+    public internal(set) var timeout = Instant.TimeAmount.seconds(2)
     /// How much longer than `timeout` the client waits; negative if it gives up earlier.
-    public internal(set) var patience = Instant.Span.milliseconds(200)
+    public internal(set) var gracePeriod = Instant.TimeAmount.milliseconds(200)
     /// The percentage of operations that are reads.
-    public internal(set) var reads = 50
+    public internal(set) var readPercent = 50
     /// The percentage of reads that may be stale.
-    public internal(set) var stale = 10
+    public internal(set) var stalePercent = 10
     /// The percentage of writes that must not be forwarded to another node.
-    public internal(set) var unforwarded = 10
+    public internal(set) var unforwardedPercent = 10
 
     /// A one-line description.
     public var description: String {
         "c\(number): "
-            + "\(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")"
-            + "\(seeksLeader ? " or the leader" : ""), "
-            + "\(reads) % reads, think time \(think.milliseconds) ms, timeout \(timeout.milliseconds) "
-            + "ms\(patience < .zero ? " (impatient)" : "")"
+            + "\(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")\(prefersLeader ? " or the leader" : ""), "
+            + "\(readPercent) % reads, think time \(thinkTime.milliseconds) ms, timeout "
+            + "\(timeout.milliseconds) ms\(gracePeriod < .zero ? " (impatient)" : "")"
     }
 }

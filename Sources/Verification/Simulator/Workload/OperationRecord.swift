@@ -55,14 +55,14 @@ public struct OperationRecord: Sendable {
     public internal(set) var outcome: ClientOutcome?
 
     /// The request timeout on the node, if it differs from the client's plan.
-    var timeout: Instant.Span?
+    var timeout: Instant.TimeAmount?
     /// The incarnation of the node that received the request; 0 if it has not arrived.
-    var life = 0
+    var incarnation = 0
     /// The node's response, while it is in flight to the client.
-    var answer: ClientOutcome?
-    var once: OnceKey?
+    var response: ClientOutcome?
+    var idempotencyKey: IdempotencyKey?
     /// The request id under which it was proposed.
     var requestID = RequestID.none
     /// The request in the replicated state that the client waits for: its own, or the original of its retry.
-    var waitsWith = RequestID.none
+    var awaitedRequest = RequestID.none
 }

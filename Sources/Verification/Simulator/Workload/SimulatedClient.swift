@@ -2,17 +2,17 @@ import Primitives
 import Store
 
 /// Generates unique values.
-struct ValueMaker: Sendable {
+struct ValueGenerator: Sendable {
     let client: Int
     private var counter = 0
 
     init(client: Int) { self.client = client }
 
-    mutating func next(_ random: inout SeededGenerator) -> [UInt8] {
+    mutating func next(_ random: inout SeededRandom) -> [UInt8] {
         counter += 1
         let text = "c\(client).\(counter)"
         // Some values are padded, so that the log grows faster.
-        let padding = random.chance(100_000) ? random.magnitude(16...600) : 0
+        let padding = random.happens(100_000) ? random.logUniform(16...600) : 0
         return Array(text.utf8) + [UInt8](repeating: UInt8(ascii: "."), count: padding)
     }
 }
@@ -20,17 +20,17 @@ struct ValueMaker: Sendable {
 /// A client that runs one operation at a time, with think time in between.
 struct SimulatedClient: Sendable {
     let plan: ClientPlan
-    var random: SeededGenerator
+    var random: SeededRandom
     /// The node for the next request.
     var node: Int
     /// The true time of the next request in nanoseconds, unless an operation is pending.
-    var asksAt: Int64 = 0
-    var waitsFor: Int32?
+    var nextRequestAt: Int64 = 0
+    var pendingOperation: Int32?
     /// The client's workload for coordination features.
     var coordination: CoordinationClient
     /// The idempotency key of the last generated action.
-    private(set) var once: OnceKey?
-    private var values: ValueMaker
+    private(set) var idempotencyKey: IdempotencyKey?
+    private var values: ValueGenerator
     /// The latest revision that the client has seen.
     private(set) var latest = Revision(1)
     /// The last known state of each key, used to build conditions.
@@ -40,8 +40,8 @@ struct SimulatedClient: Sendable {
         self.plan = plan
         self.coordination = CoordinationClient(
             client: plan.number, plan: coordination, seed: seed ^ 0xc00d_1a7e_9b1c_55e7)
-        random = SeededGenerator(seed: seed)
-        values = ValueMaker(client: plan.number)
+        random = SeededRandom(seed: seed)
+        values = ValueGenerator(client: plan.number)
         node = plan.home ?? 0
     }
 
@@ -58,38 +58,39 @@ struct SimulatedClient: Sendable {
     }
 
     /// Switches to another node after a failure, if the plan allows it.
-    mutating func turnAway(of count: Int) {
+    mutating func failOver(of count: Int) {
         guard plan.failsOver else { return }
         node = (node + 1 + random.below(max(1, count - 1))) % count
     }
 
     /// Records the last known revision and value of a key.
-    mutating func note(_ key: [UInt8], _ revision: Revision?, _ value: [UInt8]? = nil) {
-        if let place = seen.firstIndex(where: { $0.key == key }) {
-            seen[place].revision = revision
-            seen[place].value = value ?? seen[place].value
+    mutating func record(_ key: [UInt8], _ revision: Revision?, _ value: [UInt8]? = nil) {
+        if let index = seen.firstIndex(where: { $0.key == key }) {
+            seen[index].revision = revision
+            seen[index].value = value ?? seen[index].value
         } else {
             seen.append(KnownKey(key: key, revision: revision, value: value))
         }
     }
 
     /// Records a revision of the store.
-    mutating func note(_ revision: Revision) { latest = max(latest, revision) }
+    mutating func record(_ revision: Revision) { latest = max(latest, revision) }
 
     // MARK: - Generating requests
 
     mutating func nextAction(_ keys: KeyPlan) -> ClientAction {
-        once = nil
-        if let asked = coordination.nextAtOnce() { return write(asked) }
-        if random.below(100) < plan.reads { return nextRead(keys) }
-        if let asked = coordination.next() { return write(asked) }
-        if random.chance(120_000) { return nextTransaction(keys) }
-        return .write(nextWrite(keys), forwards: random.below(100) >= plan.unforwarded)
+        idempotencyKey = nil
+        if let request = coordination.nextUrgent() { return write(request) }
+        if random.below(100) < plan.readPercent { return nextRead(keys) }
+        if let request = coordination.next() { return write(request) }
+        if random.happens(120_000) { return nextTransaction(keys) }
+        return .write(nextWrite(keys), forwards: random.below(100) >= plan.unforwardedPercent)
     }
 
-    private mutating func write(_ asked: CoordinationClient.Asked) -> ClientAction {
-        once = asked.once
-        return .write(asked.operation, forwards: coordination.forwards(unforwarded: plan.unforwarded))
+    private mutating func write(_ request: CoordinationClient.Request) -> ClientAction {
+        idempotencyKey = request.idempotencyKey
+        return .write(
+            request.operation, forwards: coordination.forwards(unforwarded: plan.unforwardedPercent))
     }
 
     static func plainKey(_ number: Int) -> [UInt8] { Array("k\(number)".utf8) }
@@ -103,27 +104,27 @@ struct SimulatedClient: Sendable {
     }
 
     private mutating func nextRead(_ keys: KeyPlan) -> ClientAction {
-        let isStale = random.below(100) < plan.stale
-        guard random.chance(150_000) else { return .get(anyKey(keys), isStale: isStale) }
-        let range = random.coin() ? KeyRange.all : KeyRange.prefix(Array("k".utf8))
+        let isStale = random.below(100) < plan.stalePercent
+        guard random.happens(150_000) else { return .get(anyKey(keys), isStale: isStale) }
+        let range = random.coinFlip() ? KeyRange.all : KeyRange.prefix(Array("k".utf8))
         return .range(range, limit: random.number(in: 1...8), isStale: isStale)
     }
 
     private mutating func nextTransaction(_ keys: KeyPlan) -> ClientAction {
-        var drawing = TransactionDrawing(
+        var generator = TransactionGenerator(
             keys: keys, known: seen, latest: latest, random: random, values: values)
-        let transaction = drawing.draw()
-        random = drawing.random
-        values = drawing.values
-        let isEvaluated = random.chance(transaction.isReadOnly ? 700_000 : 70_000)
+        let transaction = generator.draw()
+        random = generator.random
+        values = generator.values
+        let isEvaluated = random.happens(transaction.isReadOnly ? 700_000 : 70_000)
         if isEvaluated { return .evaluate(transaction) }
-        return .write(.transaction(transaction), forwards: random.below(100) >= plan.unforwarded)
+        return .write(.transaction(transaction), forwards: random.below(100) >= plan.unforwardedPercent)
     }
 
     private mutating func value() -> [UInt8] { values.next(&random) }
 
     private mutating func nextWrite(_ keys: KeyPlan) -> Store.Operation {
-        let wantsPrevious = random.chance(200_000)
+        let wantsPrevious = random.happens(200_000)
         switch random.below(20) {
         case 0...7:
             return .put(key: plainKey(keys), value: value(), guard: nil, returnPrevious: wantsPrevious)
@@ -134,14 +135,14 @@ struct SimulatedClient: Sendable {
         case 13, 14:
             let key = plainKey(keys)
             return .delete(
-                key: key, guard: random.coin() ? condition(for: key) : nil, returnPrevious: wantsPrevious,
-                mustExist: random.coin())
+                key: key, guard: random.coinFlip() ? condition(for: key) : nil, returnPrevious: wantsPrevious,
+                mustExist: random.coinFlip())
         case 15:
             switch random.below(7) {
             case 0: return .deleteRange(KeyRange.prefix(Array("k1".utf8)))
             case 1, 5, 6:
                 // Often compact nearly the whole history.
-                let kept = random.coin() ? random.below(2) : random.below(20)
+                let kept = random.coinFlip() ? random.below(2) : random.below(20)
                 return .compact(Revision(latest.rawValue - min(latest.rawValue, UInt64(kept))))
             // Usually rejected, because the value is not a number.
             case 2: return .increment(key: plainKey(keys), by: 1)
@@ -150,20 +151,20 @@ struct SimulatedClient: Sendable {
         case 16:
             let count = random.number(in: 1...3)
             let puts = (0..<count).map { _ in BatchPut(key: plainKey(keys), value: value()) }
-            return .batch(puts, createOnly: random.chance(300_000))
+            return .batch(puts, createOnly: random.happens(300_000))
         default:
             guard keys.counters > 0 else {
                 return .put(key: plainKey(keys), value: value(), guard: nil, returnPrevious: wantsPrevious)
             }
             let key = Self.counterKey(random.below(keys.counters))
-            if random.chance(50_000) {
+            if random.happens(50_000) {
                 return .delete(key: key, guard: nil, returnPrevious: false, mustExist: false)
             }
             return .increment(key: key, by: Int64(random.number(in: -3...10)))
         }
     }
 
-    private mutating func condition(for key: [UInt8]) -> Store.Guard {
+    private mutating func condition(for key: [UInt8]) -> Store.Precondition {
         guard let known = seen.first(where: { $0.key == key }) else { return .absent }
         return known.revision.map { .revision($0) } ?? .absent
     }

@@ -8,12 +8,13 @@ extension Simulation {
     /// The history of client operations so far.
     public var history: History {
         // These clients are the only writers. Compaction changes nothing that they can observe.
-        let own = operations.filter { !$0.action.isCompaction && !$0.isApart }.map(\.recorded)
-        return History(own + otherRevisions.recorded, isExclusive: otherRevisions.isComplete)
+        let clientOperations = operations.filter { !$0.action.isCompaction && !$0.isOutsideHistory }.map(
+            \.recorded)
+        return History(clientOperations + otherRevisions.recorded, isExclusive: otherRevisions.isComplete)
     }
 
     /// Checks the history for revision order and linearizability.
-    func judgeHistory() {
+    func checkHistory() {
         let history = history
         switch checkRevisions(history, budget: Self.searchBudget) {
         case .violation(let example): return fail("history", describe(example))
@@ -46,7 +47,7 @@ extension OperationRecord {
         case .get(let key, let isStale): return .get(key, isStale ? .stale : .linearizable)
         case .range(let range, _, let isStale):
             // A truncated page only covers the keys up to its last one.
-            var end = range.end ?? [CoordinationClient.keyStart]
+            var end = range.end ?? [CoordinationClient.keyPrefix]
             if case .items(let items, true, _)? = outcome, let last = items.last {
                 let next = last.key + [0]
                 if next.lexicographicallyPrecedes(end) { end = next }
@@ -62,10 +63,12 @@ extension OperationRecord {
         case nil: .unknown("no response yet")
         case .unknown(let reason): .unknown(reason)
         case .refused(let reason): .failed(reason)
-        case .item(let item, let revision): .ok(item.map { .found($0.sighting) } ?? .absent, at: revision)
+        case .item(let item, let revision):
+            .ok(item.map { .found($0.observedValue) } ?? .absent, at: revision)
         case .items(let items, _, let revision):
             .ok(
-                .items(items.filter(\.isRecorded).map { HistoryOperation.Item(key: $0.key, $0.sighting) }),
+                .items(
+                    items.filter(\.isRecorded).map { HistoryOperation.Item(key: $0.key, $0.observedValue) }),
                 at: revision)
         case .evaluated(let outcome, let revision): outcome.recorded(evaluatedAt: revision)
         case .written(let outcome): outcome.recorded
@@ -75,15 +78,15 @@ extension OperationRecord {
 
 extension Item {
     /// Whether the item's key is part of the recorded history.
-    var isRecorded: Bool { key.first != CoordinationClient.keyStart }
+    var isRecorded: Bool { key.first != CoordinationClient.keyPrefix }
 
-    fileprivate var sighting: HistoryOperation.Sighting {
-        HistoryOperation.Sighting(
+    fileprivate var observedValue: HistoryOperation.ObservedValue {
+        HistoryOperation.ObservedValue(
             value: value, revision: modRevision, createRevision: createRevision, version: version)
     }
 }
 
-extension Store.Guard {
+extension Store.Precondition {
     fileprivate var recorded: HistoryOperation.Condition {
         switch self {
         case .revision(let revision): .revision(revision)
@@ -122,27 +125,27 @@ extension Outcome {
         case .incremented(let value, let revision, let version):
             return .ok(.incremented(value, revision: revision, version: version))
         case .batch(let results, let revision):
-            let told = results.map { result -> HistoryOperation.BatchResult in
+            let recordedResults = results.map { result -> HistoryOperation.BatchResult in
                 if case .put(let revision) = result { .written(revision) } else { .exists }
             }
             let hasWritten = results.contains { $0 != .exists }
-            return .ok(.batch(told), at: hasWritten ? nil : revision)
+            return .ok(.batch(recordedResults), at: hasWritten ? nil : revision)
         case .replayed(let outcome, _): return outcome.recorded
         case .coordinated: preconditionFailure("cannot be recorded in a history: \(self)")
         case .transaction(let outcome, let revision):
-            let answer = outcome.recorded(upTo: nil)
+            let response = outcome.recorded(upTo: nil)
             return outcome.results.contains(where: \.hasChanged)
-                ? .ok(.transaction(answer, revision: revision)) : .ok(.transaction(answer), at: revision)
+                ? .ok(.transaction(response, revision: revision)) : .ok(.transaction(response), at: revision)
         case .compacted(let revision): return .ok(.deleted(0), at: revision)
-        case .refused(.transaction(let refusal)):
-            return refusal.recorded.map { .ok(.refused($0)) } ?? .failed("\(refusal)")
-        case .refused(let refusal): return .ok(.refused(refusal.recorded))
+        case .rejected(.transaction(let rejection)):
+            return rejection.recorded.map { .ok(.rejected($0)) } ?? .failed("\(rejection)")
+        case .rejected(let rejection): return .ok(.rejected(rejection.recorded))
         }
     }
 }
 
-extension Refusal {
-    fileprivate var recorded: HistoryOperation.Refusal {
+extension Rejection {
+    fileprivate var recorded: HistoryOperation.Rejection {
         switch self {
         case .preconditionFailed(let current): .condition(current.map { .revision($0) } ?? .absent)
         case .keyNotFound: .notFound

@@ -14,7 +14,9 @@ extension Transaction {
 }
 
 extension KeyRange {
-    fileprivate var recorded: KeySelection { .range(start: start, end: end ?? [CoordinationClient.keyStart]) }
+    fileprivate var recorded: KeySelection {
+        .range(start: start, end: end ?? [CoordinationClient.keyPrefix])
+    }
 }
 
 extension Transaction.Comparison {
@@ -69,16 +71,16 @@ extension FailedCondition {
     }
 }
 
-extension TransactionRefusal {
+extension TransactionRejection {
     /// The rejection in the checkers' format, or nil if it does not depend on the store's contents.
-    var recorded: HistoryOperation.Refusal? {
+    var recorded: HistoryOperation.Rejection? {
         switch self {
         case .conditionsFailed(let failed): .conditions(failed.map(\.recorded))
-        case .step(let place, .notAnInteger): .step(at: place, .notAnInteger)
-        case .step(let place, .overflow): .step(at: place, .overflow)
+        case .step(let index, .notAnInteger): .step(at: index, .notAnInteger)
+        case .step(let index, .overflow): .step(at: index, .overflow)
         case .step(_, .queue), .step(_, .full), .step(_, .leaseNotFound):
             preconditionFailure("cannot be recorded in a history: \(self)")
-        case .overlap, .tooMuchRead: nil
+        case .overlap, .readLimitExceeded: nil
         }
     }
 }
@@ -86,18 +88,18 @@ extension TransactionRefusal {
 extension TransactionOutcome {
     /// Returns the outcome in the checkers' format. For a dry run, revisions after `last` are omitted,
     /// because they do not exist.
-    func recorded(upTo last: Revision?) -> HistoryOperation.TransactionAnswer {
-        HistoryOperation.TransactionAnswer(
+    func recorded(upTo last: Revision?) -> HistoryOperation.TransactionResponse {
+        HistoryOperation.TransactionResponse(
             succeeded: succeeded, results: results.map { $0.recorded(upTo: last) },
             failed: failed.map(\.recorded))
     }
 }
 
 extension TransactionOutcome.Result {
-    fileprivate func recorded(upTo last: Revision?) -> HistoryOperation.Answer {
+    fileprivate func recorded(upTo last: Revision?) -> HistoryOperation.Response {
         func known(_ revision: Revision) -> Revision? { last.map { revision <= $0 } ?? true ? revision : nil }
-        func sighting(_ item: Item) -> HistoryOperation.Sighting {
-            HistoryOperation.Sighting(
+        func observedValue(_ item: Item) -> HistoryOperation.ObservedValue {
+            HistoryOperation.ObservedValue(
                 value: item.value, revision: known(item.modRevision),
                 createRevision: known(item.createRevision), version: item.version)
         }
@@ -111,10 +113,10 @@ extension TransactionOutcome.Result {
         case .wrote(.incremented(let value, let revision, let version)):
             return .incremented(value, revision: known(revision), version: version)
         case .wrote: preconditionFailure("unexpected result for a transaction step: \(self)")
-        case .item(let item): return item.map { .found(sighting($0)) } ?? .absent
+        case .item(let item): return item.map { .found(observedValue($0)) } ?? .absent
         case .items(let items, _):
             return .items(
-                items.filter(\.isRecorded).map { HistoryOperation.Item(key: $0.key, sighting($0)) })
+                items.filter(\.isRecorded).map { HistoryOperation.Item(key: $0.key, observedValue($0)) })
         case .transaction(let nested): return .transaction(nested.recorded(upTo: last))
         }
     }
@@ -136,8 +138,8 @@ extension Outcome {
         switch self {
         case .transaction(let outcome, _):
             return .ok(.transaction(outcome.recorded(upTo: revision)), at: revision)
-        case .refused(.transaction(let refusal)):
-            return refusal.recorded.map { .ok(.refused($0), at: revision) } ?? .failed("\(refusal)")
+        case .rejected(.transaction(let rejection)):
+            return rejection.recorded.map { .ok(.rejected($0), at: revision) } ?? .failed("\(rejection)")
         default: preconditionFailure("unexpected outcome for a transaction: \(self)")
         }
     }

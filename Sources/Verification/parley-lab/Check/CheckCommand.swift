@@ -27,24 +27,24 @@ struct CheckCommand: ParsableCommand {
         }
         let plan = try plan(.process)
         var client = ClusterClient(
-            endpoints: plan.endpoints, timeout: .seconds(5), carrier: CurlTransport())
+            endpoints: plan.endpoints, timeout: .seconds(5), transport: CurlTransport())
         let start = try plan.startRevision(&client)
         let file = try CheckFile(output.out ?? CheckFile.name(at: Clock.wallTime()))
-        tell(
+        log(
             "\(plan.clients) clients, \(plan.keys.count) keys under \(plan.keys.prefix), seed "
                 + "\(hex(plan.seed)); the history goes to \(file.path)")
         let (history, isCut) = try record(plan, from: start, signals)
         let failure = file.write(history)
-        if let failure { tell("cannot write \(file.path): \(failure.reason)") }
-        if isCut { tell("the operation limit was reached; see --operations") }
+        if let failure { log("cannot write \(file.path): \(failure.reason)") }
+        if isCut { log("the operation limit was reached; see --operations") }
         do {
             try conclude(history, file: failure == nil ? file.path : nil, signals)
         } catch let code as ExitCode {
-            tell("the keys under \(plan.keys.prefix) are left as they are")
+            log("the keys under \(plan.keys.prefix) are left as they are")
             throw code
         }
         guard !target.keep else { return }
-        if let failure = plan.clean(&client) { tell(failure) }
+        if let failure = plan.clean(&client) { log(failure) }
     }
 
     /// Runs the clients, then reads all keys from every endpoint. Also returns whether the operation limit
@@ -54,11 +54,11 @@ struct CheckCommand: ParsableCommand {
     ) throws -> (History, isCut: Bool) {
         try Self.running { () throws(SystemError) in
             var run = try CheckRun(plan)
-            let ending = try run.runClients(signals: signals) { tell($0) }
-            for name in run.readEverything() { tell("\(name) did not respond to the final read") }
+            let ending = try run.runClients(signals: signals) { log($0) }
+            for name in run.readEverything() { log("\(name) did not respond to the final read") }
             let tally = run.tally
-            if !tally.refused.isEmpty { tell("refused: \(CheckTally.words(tally.refused))") }
-            if !tally.unknown.isEmpty { tell("unknown: \(CheckTally.words(tally.unknown))") }
+            if !tally.refused.isEmpty { log("refused: \(CheckTally.format(tally.refused))") }
+            if !tally.unknown.isEmpty { log("unknown: \(CheckTally.format(tally.unknown))") }
             return (run.history(from: start), ending == .operations)
         }
     }
@@ -70,18 +70,18 @@ struct CheckCommand: ParsableCommand {
         guard history.operations.contains(where: { if case .ok = $0.outcome { true } else { false } }) else {
             throw Self.noVerdict("no operation was answered")
         }
-        tell("checking \(history.operations.count) operations")
+        log("checking \(history.operations.count) operations")
         let result = try Self.running { () throws(SystemError) in
-            try CheckJudge.judge(history, budget: output.steps, signals: signals)
+            try BackgroundChecker.check(history, budget: output.steps, signals: signals)
         }
         guard let result else {
-            let place = file.map { "; the history is in \($0)" } ?? ""
-            throw Self.noVerdict("interrupted while checking\(place)")
+            let index = file.map { "; the history is in \($0)" } ?? ""
+            throw Self.noVerdict("interrupted while checking\(index)")
         }
         let report = CheckReport(
-            history: history, judgement: result.judgement, time: result.time, file: file)
+            history: history, verdicts: result.judgement, time: result.time, file: file)
         if output.json { Terminal.write(report.json) } else { Terminal.write(report.text, to: STDOUT_FILENO) }
-        switch report.judgement.verdict {
+        switch report.verdicts.verdict {
         case .linearizable: return
         case .violation: throw ExitCode(ExitStatus.failure.rawValue)
         case .undecided(let doubt): throw Self.noVerdict("\(doubt); see --steps")
@@ -89,7 +89,7 @@ struct CheckCommand: ParsableCommand {
     }
 
     /// Prints a progress line.
-    private func tell(_ line: String) {
+    private func log(_ line: String) {
         Terminal.write(line + "\n", to: output.json ? STDERR_FILENO : STDOUT_FILENO)
     }
 
@@ -146,7 +146,7 @@ extension CheckPlan {
     /// Deletes the check's keys. Returns an error message on failure.
     func clean(_ client: inout ClusterClient<CurlTransport>) -> String? {
         do throws(ClientError) {
-            _ = try client.succeed(Call("DELETE", "/kv", query: [("prefix", keys.prefix)]))
+            _ = try client.sendChecked(ParleyRequest("DELETE", "/kv", query: [("prefix", keys.prefix)]))
             return nil
         } catch {
             return "the keys under \(keys.prefix) could not be deleted: \(error)"

@@ -21,13 +21,13 @@ struct CheckKeys: Sendable {
     func generation(at operation: Int) -> Int { operation / (count * Self.operationsPerKey) }
 
     /// Returns the key prefix of a generation.
-    func folder(_ generation: Int) -> [UInt8] { Array("\(prefix)\(generation)/".utf8) }
+    func generationPrefix(_ generation: Int) -> [UInt8] { Array("\(prefix)\(generation)/".utf8) }
 
     /// Returns the keys of a generation, text keys first.
     func keys(_ generation: Int) -> [[UInt8]] {
         (0..<count).map { number in
             let letter = number < count - counters ? "k" : "n"
-            return folder(generation) + Array("\(letter)\(number)".utf8)
+            return generationPrefix(generation) + Array("\(letter)\(number)".utf8)
         }
     }
 }
@@ -46,9 +46,9 @@ struct CheckClient: Sendable {
     let number: Int
     private let mix: CheckMix
     private let keySet: CheckKeys
-    private var random: SeededGenerator
+    private var random: SeededRandom
     private var generation = -1
-    private var folder: [UInt8] = []
+    private var generationPrefix: [UInt8] = []
     private var keys: [[UInt8]] = []
     /// The last revision seen for each key: 0 if the key was absent, or nil if unknown.
     private var known: [UInt64?] = []
@@ -58,7 +58,7 @@ struct CheckClient: Sendable {
         self.number = number
         self.mix = mix
         keySet = keys
-        random = SeededGenerator(seed: seed ^ (UInt64(number) + 1) &* 0x9e37_79b9_7f4a_7c15)
+        random = SeededRandom(seed: seed ^ (UInt64(number) + 1) &* 0x9e37_79b9_7f4a_7c15)
     }
 
     // MARK: Endpoints and pacing
@@ -70,9 +70,10 @@ struct CheckClient: Sendable {
     }
 
     /// Returns a random duration between 0.5 and 1.5 times `span`.
-    mutating func pause(about span: Instant.Span) -> Instant.Span {
+    mutating func pause(about span: Instant.TimeAmount) -> Instant.TimeAmount {
         let half = max(1, span.nanoseconds / 2)
-        return Instant.Span(nanoseconds: half) + random.next(in: .zero..<Instant.Span(nanoseconds: 2 * half))
+        return Instant.TimeAmount(nanoseconds: half)
+            + random.next(in: .zero..<Instant.TimeAmount(nanoseconds: 2 * half))
     }
 
     // MARK: Operations
@@ -82,7 +83,7 @@ struct CheckClient: Sendable {
         let current = keySet.generation(at: operation)
         if current != generation {
             generation = current
-            folder = keySet.folder(current)
+            generationPrefix = keySet.generationPrefix(current)
             keys = keySet.keys(current)
             known = [UInt64?](repeating: nil, count: keys.count)
         }
@@ -90,10 +91,10 @@ struct CheckClient: Sendable {
     }
 
     private mutating func read() -> HistoryOperation.Action {
-        let freshness: HistoryOperation.Freshness = below(100) < mix.stale ? .stale : .linearizable
+        let freshness: HistoryOperation.Consistency = below(100) < mix.stale ? .stale : .linearizable
         let key = below(keys.count)
         switch below(20) {
-        case 0, 1: return .list(.prefix(folder), freshness)
+        case 0, 1: return .list(.prefix(generationPrefix), freshness)
         case 2:
             // A read at a previously reported revision must return the same data.
             guard let revision = known[key], revision > 0 else { fallthrough }
@@ -141,22 +142,22 @@ struct CheckClient: Sendable {
 
     /// Records the key revision in a response.
     mutating func learn(_ action: HistoryOperation.Action, _ outcome: HistoryOperation.Outcome) {
-        guard case .ok(let answer, _) = outcome else { return }
-        switch (action, answer) {
-        case (.get(let key, .linearizable), .found(let seen)): note(key, seen.revision)
-        case (.get(let key, .linearizable), .absent): note(key, .zero)
-        case (.put(let key, _, _), .written(let revision, _, _)): note(key, revision)
-        case (.increment(let key, _), .incremented(_, let revision, _)): note(key, revision)
-        case (.put(let key, _, _), .refused(.condition(.revision(let revision)))): note(key, revision)
-        case (.delete(let key, _, _), .refused(.condition(.revision(let revision)))): note(key, revision)
-        case (.delete(let key, _, _), .deleted), (.delete(let key, _, _), .refused): note(key, .zero)
-        case (.put(let key, _, _), .refused): note(key, .zero)
+        guard case .ok(let response, _) = outcome else { return }
+        switch (action, response) {
+        case (.get(let key, .linearizable), .found(let seen)): record(key, seen.revision)
+        case (.get(let key, .linearizable), .absent): record(key, .zero)
+        case (.put(let key, _, _), .written(let revision, _, _)): record(key, revision)
+        case (.increment(let key, _), .incremented(_, let revision, _)): record(key, revision)
+        case (.put(let key, _, _), .rejected(.condition(.revision(let revision)))): record(key, revision)
+        case (.delete(let key, _, _), .rejected(.condition(.revision(let revision)))): record(key, revision)
+        case (.delete(let key, _, _), .deleted), (.delete(let key, _, _), .rejected): record(key, .zero)
+        case (.put(let key, _, _), .rejected): record(key, .zero)
         default: break
         }
     }
 
-    private mutating func note(_ key: [UInt8], _ revision: Revision?) {
-        guard let revision, let place = keys.firstIndex(of: key) else { return }
-        known[place] = revision.rawValue
+    private mutating func record(_ key: [UInt8], _ revision: Revision?) {
+        guard let revision, let index = keys.firstIndex(of: key) else { return }
+        known[index] = revision.rawValue
     }
 }

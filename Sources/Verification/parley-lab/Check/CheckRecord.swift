@@ -9,7 +9,7 @@ import Synchronization
 /// Counts of operation outcomes.
 struct CheckTally: Sendable {
     var begun = 0
-    var answered = 0
+    var responded = 0
     /// Rejected operations by cause.
     var refused: [String: Int] = [:]
     /// Unknown outcomes by cause.
@@ -25,7 +25,7 @@ struct CheckTally: Sendable {
     mutating func count(_ result: CheckOutcome, at endpoint: Int) {
         switch result.outcome {
         case .ok:
-            answered += 1
+            responded += 1
             byEndpoint[endpoint] += 1
         case .failed: refused[result.cause, default: 0] += 1
         case .unknown: unknown[result.cause, default: 0] += 1
@@ -33,7 +33,7 @@ struct CheckTally: Sendable {
     }
 
     /// Formats causes with their counts, most frequent first.
-    static func words(_ causes: [String: Int]) -> String {
+    static func format(_ causes: [String: Int]) -> String {
         causes.sorted { ($1.value, $0.key) < ($0.value, $1.key) }.map { "\($0.key) \($0.value)" }
             .joined(separator: ", ")
     }
@@ -42,7 +42,7 @@ struct CheckTally: Sendable {
 /// The thread-safe record of a check.
 final class CheckRecord: Sendable {
     /// A started operation.
-    struct Begun {
+    struct StartedOperation {
         var id: Int
         var action: HistoryOperation.Action
     }
@@ -59,9 +59,9 @@ final class CheckRecord: Sendable {
     }
 
     /// Signaled when the clients must stop, and stays signaled.
-    let ending: Bell
+    let ending: EventFD
     /// Signaled when the last client has stopped.
-    let ended: Bell
+    let ended: EventFD
     private let contents: Mutex<Contents>
     private let names: [String]
     private let limit: Int
@@ -69,8 +69,8 @@ final class CheckRecord: Sendable {
 
     /// Creates a record for at most `limit` operations. `endpoints` holds the endpoint names.
     init(clients: Int, endpoints: [String], limit: Int, isExclusive: Bool) throws(SystemError) {
-        ending = try Bell()
-        ended = try Bell()
+        ending = try EventFD()
+        ended = try EventFD()
         names = endpoints
         self.limit = limit
         contents = Mutex(
@@ -82,7 +82,7 @@ final class CheckRecord: Sendable {
     /// Generates and records an operation that is about to be sent. Returns nil if the check is ending.
     func begin(
         process: Int, endpoint: Int, _ draw: (_ begun: Int) -> HistoryOperation.Action
-    ) -> Begun? {
+    ) -> StartedOperation? {
         contents.withLock { contents in
             guard !contents.isEnding, contents.tally.begun < limit else { return nil }
             return invoke(&contents, process, endpoint, draw(contents.tally.begun))
@@ -92,20 +92,20 @@ final class CheckRecord: Sendable {
     /// Records an operation that starts after the clients have stopped.
     func beginFinal(
         process: Int, endpoint: Int, _ action: HistoryOperation.Action
-    ) -> Begun {
+    ) -> StartedOperation {
         contents.withLock { invoke(&$0, process, endpoint, action) }
     }
 
     private func invoke(
         _ contents: inout Contents, _ process: Int, _ endpoint: Int, _ action: HistoryOperation.Action
-    ) -> Begun {
+    ) -> StartedOperation {
         contents.tally.begun += 1
         let id = contents.recorder.invoke(action, client: process, node: names[endpoint], at: time)
-        return Begun(id: id, action: action)
+        return StartedOperation(id: id, action: action)
     }
 
     /// Records an operation's outcome.
-    func finish(_ operation: Begun, _ result: CheckOutcome, at endpoint: Int) {
+    func finish(_ operation: StartedOperation, _ result: CheckOutcome, at endpoint: Int) {
         contents.withLock { contents in
             guard !contents.isTaken else { return }
             contents.recorder.finish(operation.id, result.outcome, at: time)
@@ -128,7 +128,7 @@ final class CheckRecord: Sendable {
     /// Stops the clients from starting further operations.
     func end() {
         contents.withLock { $0.isEnding = true }
-        ending.ring()
+        ending.signal()
     }
 
     /// Records that a client has stopped.
@@ -137,7 +137,7 @@ final class CheckRecord: Sendable {
             contents.running -= 1
             return contents.running == 0
         }
-        if isLast { ended.ring() }
+        if isLast { ended.signal() }
     }
 
     /// The counts so far.

@@ -8,14 +8,14 @@ import Primitives
 /// The verdict on a history, with supporting details.
 struct CheckReport: Sendable {
     var history: History
-    var judgement: Judgement
+    var verdicts: CombinedVerdict
     /// The time spent checking.
-    var time: Instant.Span
+    var time: Instant.TimeAmount
     /// The path of the history file, or nil if it could not be written.
     var file: String?
 
     /// Returns the verdict's one-word name.
-    static func word(_ verdict: Verdict) -> String {
+    static func name(_ verdict: Verdict) -> String {
         switch verdict {
         case .linearizable: "linearizable"
         case .violation: "violation"
@@ -28,20 +28,20 @@ struct CheckReport: Sendable {
     /// The counts, the verdict, and any counterexample.
     var text: String {
         var text = Self.table(history)
-        text += "\nverdict: \(Self.word(judgement.verdict)) (checked in \(Self.seconds(time)) s)\n"
-        text += "  replay in revision order: \(Self.words(judgement.revisions))\n"
-        text += "  search that ignores revision order: \(Self.words(judgement.search))\n"
-        if judgement.agreement == .contradiction {
+        text += "\nverdict: \(Self.name(verdicts.verdict)) (checked in \(Self.seconds(time)) s)\n"
+        text += "  replay in revision order: \(Self.describe(verdicts.revisions))\n"
+        text += "  search that ignores revision order: \(Self.describe(verdicts.search))\n"
+        if verdicts.agreement == .contradiction {
             text += "  The two contradict each other: one of the checkers is wrong. Please report it.\n"
         }
         if let file { text += "history: \(file)\n" }
-        if let example = judgement.verdict.counterexample { text += "\n\(example.text)" }
+        if let example = verdicts.verdict.counterexample { text += "\n\(example.text)" }
         return text
     }
 
-    private static func words(_ verdict: Verdict) -> String {
+    private static func describe(_ verdict: Verdict) -> String {
         if case .undecided(let doubt) = verdict { return "undecided, \(doubt)" }
-        return word(verdict)
+        return name(verdict)
     }
 
     /// Formats a table with one row per operation type.
@@ -92,7 +92,7 @@ struct CheckReport: Sendable {
         }
     }
 
-    private static func seconds(_ span: Instant.Span) -> String {
+    private static func seconds(_ span: Instant.TimeAmount) -> String {
         let tenths = (span.milliseconds + 50) / 100
         return "\(tenths / 10).\(tenths % 10)"
     }
@@ -103,10 +103,10 @@ struct CheckReport: Sendable {
     var json: [UInt8] {
         var writer = JSONWriter()
         writer.beginObject()
-        writer.field("verdict", Self.word(judgement.verdict))
-        writer.field("revisions", Self.word(judgement.revisions))
-        writer.field("search", Self.word(judgement.search))
-        if case .undecided(let doubt) = judgement.verdict { writer.field("doubt", "\(doubt)") }
+        writer.field("verdict", Self.name(verdicts.verdict))
+        writer.field("revisions", Self.name(verdicts.revisions))
+        writer.field("search", Self.name(verdicts.search))
+        if case .undecided(let doubt) = verdicts.verdict { writer.field("doubt", "\(doubt)") }
         writer.field("operations", history.operations.count)
         var counts = (answered: 0, refused: 0, unknown: 0)
         for operation in history.operations {
@@ -121,7 +121,7 @@ struct CheckReport: Sendable {
         writer.field("unknown", counts.unknown)
         writer.field("judging_ms", time.milliseconds)
         if let file { writer.field("history", file) }
-        if let example = judgement.verdict.counterexample {
+        if let example = verdicts.verdict.counterexample {
             writer.name("counterexample")
             writer.beginObject()
             writer.field("kind", example.kind.rawValue)

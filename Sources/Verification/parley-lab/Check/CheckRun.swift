@@ -16,24 +16,24 @@ struct CheckPlan: Sendable {
     var mix: CheckMix
     var seed: UInt64
     /// How long the clients run.
-    var duration: Instant.Span
+    var duration: Instant.TimeAmount
     /// The maximum number of operations.
     var operations: Int
     /// Operations per second, or nil for no limit.
     var rate: Double?
     /// The timeout of each operation.
-    var timeout: Instant.Span
+    var timeout: Instant.TimeAmount
     /// Whether the check is the only writer to the store.
     var isExclusive: Bool
     /// If not empty, each client uses one endpoint and one of these mixes, so that waiting on one type of
     /// operation does not distort the measurement of another.
-    var specialties: [CheckMix] = []
+    var dedicatedMixes: [CheckMix] = []
     /// The approximate delay after an operation fails or has an unknown outcome.
-    var patience = Instant.Span.milliseconds(60)
+    var backoff = Instant.TimeAmount.milliseconds(60)
 
     /// Returns the operation mix of a client.
     func mix(of client: Int) -> CheckMix {
-        specialties.isEmpty ? mix : specialties[client / endpoints.count % specialties.count]
+        dedicatedMixes.isEmpty ? mix : dedicatedMixes[client / endpoints.count % dedicatedMixes.count]
     }
 
     /// The endpoint names in the history: their URLs without `http://`.
@@ -55,11 +55,11 @@ private struct CheckSender {
 
     /// Performs an operation. The node gets a shorter timeout than the client, so that the node reports the
     /// outcome.
-    func send(_ operation: CheckRecord.Begun, to endpoint: Int) -> HistoryOperation.Outcome {
+    func send(_ operation: CheckRecord.StartedOperation, to endpoint: Int) -> HistoryOperation.Outcome {
         let attempt = transport.perform(
             operation.action.call(timeout: plan.timeout), at: plan.endpoints[endpoint],
             timeout: plan.timeout + .milliseconds(500), connectTimeout: min(plan.timeout, .seconds(1)))
-        let result = CheckOutcome.judge(attempt, operation.action)
+        let result = CheckOutcome.classify(attempt, operation.action)
         record.finish(operation, result, at: endpoint)
         return result.outcome
     }
@@ -74,7 +74,7 @@ private struct CheckThread: Sendable {
     mutating func run() {
         let sender = CheckSender(plan, record)
         let interval = plan.rate.map { rate in
-            Instant.Span(nanoseconds: Int64(Double(plan.clients) * 1e9 / rate))
+            Instant.TimeAmount(nanoseconds: Int64(Double(plan.clients) * 1e9 / rate))
         }
         var process = client.number
         // With a rate limit, stagger the first operations too.
@@ -82,7 +82,7 @@ private struct CheckThread: Sendable {
         while true {
             while Clock.now() < due, !record.isEnding { record.ending.wait(until: due) }
             let count = plan.endpoints.count
-            let endpoint = plan.specialties.isEmpty ? client.endpoint(of: count) : client.number % count
+            let endpoint = plan.dedicatedMixes.isEmpty ? client.endpoint(of: count) : client.number % count
             guard
                 let operation = record.begin(
                     process: process, endpoint: endpoint, { client.next(at: $0) })
@@ -97,7 +97,7 @@ private struct CheckThread: Sendable {
             case .unknown: process = record.newProcess()
             }
             // Back off after a failure, because a history of only rejections proves nothing.
-            due = max(due, now + client.pause(about: plan.patience))
+            due = max(due, now + client.pause(about: plan.backoff))
         }
         record.leave()
     }
@@ -111,9 +111,9 @@ struct CheckRun: ~Copyable {
     private static let signalToken: UInt64 = 0
     private static let endedToken: UInt64 = 1
     /// The interval between progress lines.
-    private static let progressInterval = Instant.Span.seconds(5)
+    private static let progressInterval = Instant.TimeAmount.seconds(5)
     /// How long to wait for endpoints during the final read.
-    private static let settlingTime = Instant.Span.seconds(10)
+    private static let settlingTime = Instant.TimeAmount.seconds(10)
 
     private let plan: CheckPlan
     /// The state that the clients share.
@@ -143,7 +143,7 @@ struct CheckRun: ~Copyable {
     /// Runs the clients until the time or operation limit is reached or a signal arrives, and waits for them
     /// to stop. `log` receives a progress line about every five seconds.
     mutating func runClients(
-        signals: borrowing SignalSource, tell: (String) -> Void
+        signals: borrowing SignalSource, log: (String) -> Void
     ) throws(SystemError) -> Ending {
         try poller.add(signals.descriptor, token: Self.signalToken, for: .read)
         try poller.add(record.ended.descriptor, token: Self.endedToken, for: .read)
@@ -175,17 +175,17 @@ struct CheckRun: ~Copyable {
                 deadline = now + plan.timeout + .seconds(5)
             }
             if now >= nextLine {
-                tell(progress(now - start))
+                log(progress(now - start))
                 nextLine = nextLine + Self.progressInterval
             }
         }
     }
 
-    private func progress(_ elapsed: Instant.Span) -> String {
+    private func progress(_ elapsed: Instant.TimeAmount) -> String {
         let tally = tally
         let seconds = (elapsed.milliseconds + 500) / 1000
         let counts = zip(plan.names, tally.byEndpoint).map { "\($0) \($1)" }.joined(separator: ", ")
-        return "\(seconds) s: \(tally.begun) operations, \(tally.answered) answered, "
+        return "\(seconds) s: \(tally.begun) operations, \(tally.responded) answered, "
             + "\(tally.refusedCount) refused, \(tally.unknownCount) unknown; answers of \(counts)"
     }
 
@@ -200,7 +200,7 @@ struct CheckRun: ~Copyable {
         for endpoint in plan.endpoints.indices {
             var generation = 0
             while generation <= last {
-                let action = HistoryOperation.Action.list(.prefix(plan.keys.folder(generation)))
+                let action = HistoryOperation.Action.list(.prefix(plan.keys.generationPrefix(generation)))
                 let operation = record.beginFinal(process: process, endpoint: endpoint, action)
                 if case .ok = sender.send(operation, to: endpoint) {
                     generation += 1

@@ -14,35 +14,36 @@ import Primitives
 
 extension HistoryOperation.Action {
     /// Returns the HTTP request, with `timeout` as the server-side timeout.
-    func call(timeout: Instant.Span) -> Call {
+    func call(timeout: Instant.TimeAmount) -> ParleyRequest {
         var call = bareCall
         call.query.append(("timeout", "\(max(1, timeout.milliseconds))ms"))
         return call
     }
 
-    private var bareCall: Call {
+    private var bareCall: ParleyRequest {
         switch self {
         case .get(let key, let freshness):
-            return Call("GET", Call.keyPath(key), query: freshness.query)
+            return ParleyRequest("GET", ParleyRequest.keyPath(key), query: freshness.query)
         case .list(.prefix(let prefix), let freshness):
             let query = [("prefix", String(decoding: prefix, as: UTF8.self)), ("limit", "10000")]
-            return Call("GET", "/kv", query: query + freshness.query)
+            return ParleyRequest("GET", "/kv", query: query + freshness.query)
         case .put(let key, let value, let condition):
             let fields = [("Content-Type", "application/octet-stream")] + (condition?.fields ?? [])
-            return Call("PUT", Call.keyPath(key), fields: fields, body: value)
+            return ParleyRequest("PUT", ParleyRequest.keyPath(key), headers: fields, body: value)
         case .delete(let key, let condition, let mustExist):
-            return Call(
-                "DELETE", Call.keyPath(key), query: mustExist ? [("must_exist", "true")] : [],
-                fields: condition?.fields ?? [])
+            return ParleyRequest(
+                "DELETE", ParleyRequest.keyPath(key), query: mustExist ? [("must_exist", "true")] : [],
+                headers: condition?.fields ?? [])
         case .increment(let key, let by):
-            return Call("POST", Call.keyPath(key), query: [("op", "incr"), ("by", "\(by)")])
+            return ParleyRequest(
+                "POST", ParleyRequest.keyPath(key), query: [("op", "incr"), ("by", "\(by)")])
         case .list, .deleteRange, .batch, .transaction:
             preconditionFailure("check clients do not send this operation: \(self)")
         }
     }
 }
 
-extension HistoryOperation.Freshness {
+extension HistoryOperation.Consistency {
     fileprivate var query: [(name: String, value: String?)] {
         switch self {
         case .linearizable: []
@@ -72,21 +73,21 @@ struct CheckOutcome {
     var cause = ""
 
     /// Classifies the result of a request.
-    static func judge(_ attempt: Attempt, _ action: HistoryOperation.Action) -> CheckOutcome {
+    static func classify(_ attempt: TransportResult, _ action: HistoryOperation.Action) -> CheckOutcome {
         switch attempt {
         case .failed(let reason, let mayHaveArrived):
             return CheckOutcome(
                 isSettled: !mayHaveArrived, reason,
                 cause: mayHaveArrived ? "no answer" : "not reached")
-        case .answered(let answer):
-            if let decided = answer.outcome(of: action) { return CheckOutcome(outcome: decided) }
-            if answer.status < 300 {
+        case .answered(let response):
+            if let decided = response.outcome(of: action) { return CheckOutcome(outcome: decided) }
+            if response.status < 300 {
                 return CheckOutcome(
-                    isSettled: false, "status \(answer.status) with an invalid response",
+                    isSettled: false, "status \(response.status) with an invalid response",
                     cause: "nonsense")
             }
-            let problem = Problem(answer)
-            let name = problem.code.isEmpty ? "status \(answer.status)" : problem.code
+            let problem = Problem(response)
+            let name = problem.code.isEmpty ? "status \(response.status)" : problem.code
             return CheckOutcome(
                 isSettled: problem.applied == "no", name, cause: name)
         }
@@ -101,12 +102,12 @@ struct CheckOutcome {
     }
 }
 
-extension ParleyClient.Answer {
+extension ParleyClient.ParleyResponse {
     /// Returns the store's result, or nil if the response did not come from the store or is invalid.
     fileprivate func outcome(of action: HistoryOperation.Action) -> HistoryOperation.Outcome? {
         switch status {
         case 200, 201: return success(of: action)
-        case 404, 412, 422: return refusal(of: action)
+        case 404, 412, 422: return rejection(of: action)
         default: return nil
         }
     }
@@ -114,7 +115,7 @@ extension ParleyClient.Answer {
     /// Returns the revision at which a read was served.
     private func revisionRead(by action: HistoryOperation.Action) -> Revision? {
         if case .get(_, .at(let revision)) = action { return revision }
-        return number("parley-revision").map { Revision($0) }
+        return integerHeader("parley-revision").map { Revision($0) }
     }
 
     private func success(of action: HistoryOperation.Action) -> HistoryOperation.Outcome? {
@@ -146,10 +147,11 @@ extension ParleyClient.Answer {
     }
 
     private func value(at storeRevision: Revision?) -> HistoryOperation.Outcome? {
-        guard let storeRevision, let revision = number("etag"),
-            let created = number("parley-create-revision"), let version = number("parley-key-version")
+        guard let storeRevision, let revision = integerHeader("etag"),
+            let created = integerHeader("parley-create-revision"),
+            let version = integerHeader("parley-key-version")
         else { return nil }
-        let seen = HistoryOperation.Sighting(
+        let seen = HistoryOperation.ObservedValue(
             value: body, revision: Revision(revision), createRevision: Revision(created), version: version)
         return .ok(.found(seen), at: storeRevision)
     }
@@ -162,7 +164,7 @@ extension ParleyClient.Answer {
                 let written = row.number("revision"), let created = row.number("create_revision"),
                 let version = row.number("version")
             else { return nil }
-            let seen = HistoryOperation.Sighting(
+            let seen = HistoryOperation.ObservedValue(
                 value: value, revision: Revision(written), createRevision: Revision(created),
                 version: version)
             items.append(HistoryOperation.Item(key: key, seen))
@@ -170,16 +172,16 @@ extension ParleyClient.Answer {
         return .ok(.items(items), at: revision)
     }
 
-    private func refusal(of action: HistoryOperation.Action) -> HistoryOperation.Outcome? {
+    private func rejection(of action: HistoryOperation.Action) -> HistoryOperation.Outcome? {
         let problem = Problem(self)
         switch (action, problem.code) {
         case (.get, "key_not_found"): return revisionRead(by: action).map { .ok(.absent, at: $0) }
-        case (.delete(_, _, mustExist: true), "key_not_found"): return .ok(.refused(.notFound))
+        case (.delete(_, _, mustExist: true), "key_not_found"): return .ok(.rejected(.notFound))
         case (.put(_, _, _?), "precondition_failed"), (.delete(_, _?, _), "precondition_failed"):
             let current = (try? json())?.number("current_revision").map { Revision($0) }
-            return .ok(.refused(.condition(current.map { .revision($0) } ?? .absent)))
+            return .ok(.rejected(.condition(current.map { .revision($0) } ?? .absent)))
         // A check's sums are far from overflowing.
-        case (.increment, "invalid"): return .ok(.refused(.notAnInteger))
+        case (.increment, "invalid"): return .ok(.rejected(.notAnInteger))
         default: return nil
         }
     }

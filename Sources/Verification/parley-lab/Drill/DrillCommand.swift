@@ -15,14 +15,14 @@ struct DrillCommand: ParsableCommand {
     /// The number of clients per node, and their combined requests per second.
     private static let clients = 10
     private static let rate = 400.0
-    private static let specialties: [CheckMix] = {
+    private static let dedicatedMixes: [CheckMix] = {
         let (writer, reader) = (CheckMix(reads: 0, stale: 0), CheckMix(reads: 100, stale: 0))
         return [writer, reader, writer, reader, CheckMix(reads: 100, stale: 100)]
     }()
 
     @OptionGroup var options: DrillOptions
 
-    private var span: Instant.Span { options.for.span }
+    private var span: Instant.TimeAmount { options.for.span }
 
     func run() throws {
         let signals = try CheckCommand.running { () throws(SystemError) in
@@ -30,28 +30,28 @@ struct DrillCommand: ParsableCommand {
         }
         var client = ClusterClient(
             endpoints: try Environment.process.endpoints(options.endpoints), timeout: .seconds(5),
-            carrier: CurlTransport())
+            transport: CurlTransport())
         let cluster = try Self.examine(&client)
         let file = try options.out.map { path throws(CommandFailure) in try CheckFile(path) }
         let plan = plan(cluster)
         let start = try plan.startRevision(&client)
-        tell(
-            "\(options.drill.rawValue): \(options.drill.words)\(length). "
+        printLine(
+            "\(options.drill.rawValue): \(options.drill.summary)\(length). "
                 + "\(plan.clients) clients write and read through \(cluster.nodes.count) nodes meanwhile.")
-        let log = DrillLog { [options] in Self.tell($0, options) }
-        let (history, end) = try disturb(cluster, plan, log, signals, from: start)
-        let told = log.all
-        if let failure = told.failure { throw CheckCommand.noVerdict(failure) }
-        guard told.begun != nil else {
+        let log = DrillLog { [options] in Self.printLine($0, options) }
+        let (history, end) = try runWithFault(cluster, plan, log, signals, from: start)
+        let timeline = log.all
+        if let failure = timeline.failure { throw CheckCommand.noVerdict(failure) }
+        guard timeline.begun != nil else {
             throw CheckCommand.noVerdict("interrupted before the fault was injected")
         }
-        try conclude(history, told, cluster, plan, end, file, signals)
-        if let failure = plan.clean(&client) { tell(failure) }
+        try conclude(history, timeline, cluster, plan, end, file, signals)
+        if let failure = plan.clean(&client) { printLine(failure) }
     }
 
     /// Runs the clients while injecting the fault. Returns the history and the time at which the clients
     /// stopped.
-    private func disturb(
+    private func runWithFault(
         _ cluster: DrillCluster, _ plan: CheckPlan, _ log: DrillLog, _ signals: borrowing SignalSource,
         from start: Revision
     ) throws -> (History, end: Int64) {
@@ -62,7 +62,7 @@ struct DrillCommand: ParsableCommand {
                 kind: options.drill, span: span, cluster: cluster, record: record, log: log)
             let thread = try startThread(named: "conductor", owning: conductor) { $0.run() }
             for node in cluster.nodes {
-                let watch = DrillWatch(endpoint: node.endpoint, record: record, log: log)
+                let watch = LeaderPoller(endpoint: node.endpoint, record: record, log: log)
                 _ = try startThread(named: "watch", owning: watch) { $0.run() }
             }
             let ending: Result<CheckRun.Ending, SystemError>
@@ -87,24 +87,24 @@ struct DrillCommand: ParsableCommand {
         _ end: Int64, _ file: consuming CheckFile?, _ signals: borrowing SignalSource
     ) throws {
         let result = try CheckCommand.running { () throws(SystemError) in
-            try CheckJudge.judge(history, budget: 12_000_000, signals: signals)
+            try BackgroundChecker.check(history, budget: 12_000_000, signals: signals)
         }
         guard let result else { throw CheckCommand.noVerdict("interrupted while checking") }
         var path: String?
         if case .linearizable = result.judgement.verdict, options.out == nil {
         } else {
-            let place = try file ?? CheckFile(CheckFile.name(at: Clock.wallTime()))
-            if let failure = place.write(history) {
-                tell("cannot write \(place.path): \(failure.reason)")
+            let output = try file ?? CheckFile(CheckFile.name(at: Clock.wallTime()))
+            if let failure = output.write(history) {
+                printLine("cannot write \(output.path): \(failure.reason)")
             } else {
-                path = place.path
+                path = output.path
             }
         }
         let report = DrillReport(
             drill: options.drill.rawValue, span: span, log: log,
             nodes: zip(cluster.nodes, plan.names).map { (name: $0.name, known: $1) }, end: end,
             check: CheckReport(
-                history: history, judgement: result.judgement, time: result.time, file: path))
+                history: history, verdicts: result.judgement, time: result.time, file: path))
         if options.json {
             Terminal.write(report.json)
         } else {
@@ -112,9 +112,9 @@ struct DrillCommand: ParsableCommand {
         }
         switch result.judgement.verdict {
         case .linearizable:
-            guard report.isOver else { throw CheckCommand.noVerdict("not every node has recovered") }
+            guard report.hasRecovered else { throw CheckCommand.noVerdict("not every node has recovered") }
         case .violation:
-            tell("the keys under \(plan.keys.prefix) are left as they are")
+            printLine("the keys under \(plan.keys.prefix) are left as they are")
             throw ExitCode(ExitStatus.failure.rawValue)
         case .undecided(let doubt): throw CheckCommand.noVerdict("\(doubt)")
         }
@@ -127,20 +127,20 @@ struct DrillCommand: ParsableCommand {
             endpoints: cluster.nodes.map(\.endpoint), clients: clients,
             keys: CheckKeys(
                 prefix: "parley-drill/\(hexadecimal(seed >> 32, digits: 8))/", count: max(8, clients / 8)),
-            mix: Self.specialties[0], seed: seed,
+            mix: Self.dedicatedMixes[0], seed: seed,
             duration: DrillConductor.before + span + DrillConductor.after, operations: 200_000,
             rate: Self.rate * Double(cluster.nodes.count), timeout: .seconds(1), isExclusive: false,
-            specialties: Self.specialties, patience: .milliseconds(10))
+            dedicatedMixes: Self.dedicatedMixes, backoff: .milliseconds(10))
     }
 
     private var length: String {
         options.drill == .handOver ? "" : ", for \(Double(span.milliseconds) / 1000) s"
     }
 
-    private func tell(_ line: String) { Self.tell(line, options) }
+    private func printLine(_ line: String) { Self.printLine(line, options) }
 
     /// Prints a progress line.
-    private static func tell(_ line: String, _ options: DrillOptions) {
+    private static func printLine(_ line: String, _ options: DrillOptions) {
         Terminal.write(line + "\n", to: options.json ? STDERR_FILENO : STDOUT_FILENO)
     }
 
@@ -150,7 +150,7 @@ struct DrillCommand: ParsableCommand {
     private static func examine(
         _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> DrillCluster {
-        let known = try look(&client)
+        let known = try fetchCluster(&client)
         var cluster = DrillCluster(nodes: [], voters: [])
         for member in known.items("members") ?? [] {
             guard let name = member.text("name"), let url = member.text("url"),
@@ -165,7 +165,7 @@ struct DrillCommand: ParsableCommand {
         }
         // The cluster may need a moment to become healthy after a start or another drill.
         let deadline = Clock.now() + .seconds(10)
-        while try look(&client).text("health") != "ok" {
+        while try fetchCluster(&client).text("health") != "ok" {
             guard Clock.now() < deadline else {
                 throw CheckCommand.noVerdict("the cluster is already unhealthy: see `parley members`")
             }
@@ -174,11 +174,11 @@ struct DrillCommand: ParsableCommand {
         return cluster
     }
 
-    private static func look(
+    private static func fetchCluster(
         _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) -> JSONValue {
         do throws(ClientError) {
-            return try client.succeed(Call("GET", "/cluster")).json()
+            return try client.sendChecked(ParleyRequest("GET", "/cluster")).json()
         } catch { throw CheckCommand.noVerdict("\(error)") }
     }
 
@@ -186,16 +186,16 @@ struct DrillCommand: ParsableCommand {
     private static func examine(
         _ node: DrillCluster.Node, _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) {
-        switch client.ask(Call("GET", "/faults"), at: node.endpoint) {
+        switch client.send(ParleyRequest("GET", "/faults"), to: node.endpoint) {
         case .failed(let reason, _): throw CheckCommand.noVerdict("\(node.name) does not answer: \(reason)")
-        case .answered(let answer):
-            let problem = Problem(answer)
+        case .answered(let response):
+            let problem = Problem(response)
             guard problem.code != "feature_disabled" else {
                 throw CheckCommand.noVerdict(
                     "\(node.name) has fault injection disabled. Start the nodes with --enable-faults, "
                         + "and use only a test cluster")
             }
-            guard answer.status == 200, let items = try? answer.json().items("items") else {
+            guard response.status == 200, let items = try? response.json().items("items") else {
                 throw CheckCommand.noVerdict("\(node.name): \(problem)")
             }
             guard items.isEmpty else {

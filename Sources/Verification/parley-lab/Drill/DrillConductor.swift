@@ -13,7 +13,7 @@ import Synchronization
 final class DrillLog: Sendable {
     struct Event: Sendable {
         var time: Int64
-        var words: String
+        var message: String
     }
 
     struct Contents: Sendable {
@@ -26,31 +26,31 @@ final class DrillLog: Sendable {
     }
 
     private let contents = Mutex(Contents())
-    private let tell: @Sendable (String) -> Void
+    private let report: @Sendable (String) -> Void
 
     /// Creates a log that reports each line as it is added.
-    init(tell: @escaping @Sendable (String) -> Void) { self.tell = tell }
+    init(report: @escaping @Sendable (String) -> Void) { self.report = report }
 
     var all: Contents { contents.withLock { $0 } }
 
-    func begin(_ words: String, at time: Int64) {
+    func begin(_ message: String, at time: Int64) {
         contents.withLock {
             $0.begun = time
-            add(words, at: time, to: &$0)
+            add(message, at: time, to: &$0)
         }
     }
 
-    func undo(_ words: String?, at time: Int64) {
+    func undo(_ message: String?, at time: Int64) {
         contents.withLock {
             $0.undone = time
-            if let words { add(words, at: time, to: &$0) }
+            if let message { add(message, at: time, to: &$0) }
         }
     }
 
     func fail(_ reason: String) { contents.withLock { $0.failure = $0.failure ?? reason } }
 
     /// Records a leader that a node reported. Terms that are already known are ignored.
-    func note(leader: String, term: UInt64, at time: Int64) {
+    func record(leader: String, term: UInt64, at time: Int64) {
         contents.withLock {
             guard term > $0.term else { return }
             $0.term = term
@@ -58,25 +58,25 @@ final class DrillLog: Sendable {
         }
     }
 
-    private func add(_ words: String, at time: Int64, to contents: inout Contents) {
-        contents.events.append(Event(time: time, words: words))
-        tell(Self.line(words, at: time - (contents.begun ?? time)))
+    private func add(_ message: String, at time: Int64, to contents: inout Contents) {
+        contents.events.append(Event(time: time, message: message))
+        report(Self.line(message, at: time - (contents.begun ?? time)))
     }
 
-    private static func line(_ words: String, at time: Int64) -> String {
+    private static func line(_ message: String, at time: Int64) -> String {
         let number = "\(time / 1_000_000)"
-        return String(repeating: " ", count: max(0, 7 - number.count)) + "\(number) ms  \(words)"
+        return String(repeating: " ", count: max(0, 7 - number.count)) + "\(number) ms  \(message)"
     }
 }
 
 /// Injects a fault while the clients run, and always tries to undo it.
 struct DrillConductor: Sendable {
     /// How long the clients run before and after the fault.
-    static let before = Instant.Span.seconds(2)
-    static let after = Instant.Span.seconds(3)
+    static let before = Instant.TimeAmount.seconds(2)
+    static let after = Instant.TimeAmount.seconds(3)
 
     let kind: DrillKind
-    let span: Instant.Span
+    let span: Instant.TimeAmount
     let cluster: DrillCluster
     let record: CheckRecord
     let log: DrillLog
@@ -85,18 +85,18 @@ struct DrillConductor: Sendable {
         pause(Self.before)
         guard !record.isEnding else { return }
         var client = client(without: nil)
-        let deed: DrillDeed
+        let fault: DrillFault
         do throws(ClientError) {
             let leader = try client.leader()
-            log.note(leader: leader.name, term: leader.term.rawValue, at: record.time)
-            deed = cluster.deed(kind, leader: leader.name, for: span)
+            log.record(leader: leader.name, term: leader.term.rawValue, at: record.time)
+            fault = cluster.fault(kind, leader: leader.name, for: span)
         } catch { return fail("\(error)") }
-        if case .wait(let name) = deed.undoing { client = self.client(without: name) }
-        log.begin(deed.words, at: record.time)
+        if case .wait(let name) = fault.recovery { client = self.client(without: name) }
+        log.begin(fault.summary, at: record.time)
         let end = Clock.now() + span
         var id: String?
         do throws(ClientError) {
-            let json = try client.succeed(deed.call).json()
+            let json = try client.sendChecked(fault.call).json()
             id = json.text("id")
             let missing = (json.items("refused") ?? []) + (json.items("unreachable") ?? [])
             if !missing.isEmpty {
@@ -104,7 +104,7 @@ struct DrillConductor: Sendable {
             }
         } catch { fail("\(error)") }
         pause(end - Clock.now())
-        undo(deed, id, &client)
+        undo(fault, id, &client)
     }
 
     /// Records why the drill cannot continue, and stops the clients.
@@ -114,7 +114,7 @@ struct DrillConductor: Sendable {
     }
 
     /// Sleeps, returning early if the clients are stopping.
-    private func pause(_ span: Instant.Span) {
+    private func pause(_ span: Instant.TimeAmount) {
         let end = Clock.now() + span
         while Clock.now() < end, !record.isEnding { record.ending.wait(until: end) }
     }
@@ -122,28 +122,30 @@ struct DrillConductor: Sendable {
     /// Returns a client that tries the node `name` last.
     private func client(without name: String?) -> ClusterClient<CurlTransport> {
         let nodes = cluster.nodes.filter { $0.name != name } + cluster.nodes.filter { $0.name == name }
-        return ClusterClient(endpoints: nodes.map(\.endpoint), timeout: .seconds(5), carrier: CurlTransport())
+        return ClusterClient(
+            endpoints: nodes.map(\.endpoint), timeout: .seconds(5), transport: CurlTransport())
     }
 
-    private func undo(_ deed: DrillDeed, _ id: String?, _ client: inout ClusterClient<CurlTransport>) {
+    private func undo(_ fault: DrillFault, _ id: String?, _ client: inout ClusterClient<CurlTransport>) {
         let deadline = Clock.now() + span + .seconds(10)
         var failure = ""
         repeat {
-            switch deed.undoing {
+            switch fault.recovery {
             case .nothing: return log.undo(nil, at: record.time)
             case .wait(let name):
                 guard let node = cluster.nodes.first(where: { $0.name == name }) else { return }
-                let attempt = client.ask(Call("GET", "/livez"), at: node.endpoint)
-                if case .answered(let answer) = attempt, answer.status == 200 {
+                let attempt = client.send(ParleyRequest("GET", "/livez"), to: node.endpoint)
+                if case .answered(let response) = attempt, response.status == 200 {
                     return log.undo("\(name) resumes", at: record.time)
                 }
                 failure = "\(name) does not answer"
             case .heal:
                 // Without an id the fault may still be active, so delete all faults; there are no others.
-                var call = Call("DELETE", "/faults" + (id.map { "/" + percentEncoded(Array($0.utf8)) } ?? ""))
-                call.mayRepeat = true
+                var call = ParleyRequest(
+                    "DELETE", "/faults" + (id.map { "/" + percentEncoded(Array($0.utf8)) } ?? ""))
+                call.isIdempotent = true
                 do throws(ClientError) {
-                    _ = try client.succeed(call)
+                    _ = try client.sendChecked(call)
                     return log.undo("the fault is healed", at: record.time)
                 } catch {
                     if case .refused(let problem) = error, problem.status == 404 {
@@ -159,7 +161,7 @@ struct DrillConductor: Sendable {
 }
 
 /// Polls one node for its current leader.
-struct DrillWatch: Sendable {
+struct LeaderPoller: Sendable {
     let endpoint: Endpoint
     let record: CheckRecord
     let log: DrillLog
@@ -168,11 +170,13 @@ struct DrillWatch: Sendable {
         let transport = CurlTransport()
         while !record.isEnding {
             let attempt = transport.perform(
-                Call("GET", "/leader"), at: endpoint, timeout: .seconds(1), connectTimeout: .seconds(1))
-            if case .answered(let answer) = attempt, answer.status == 200, let json = try? answer.json(),
+                ParleyRequest("GET", "/leader"), at: endpoint, timeout: .seconds(1),
+                connectTimeout: .seconds(1))
+            if case .answered(let response) = attempt, response.status == 200,
+                let json = try? response.json(),
                 let name = json.text("name"), let term = json.number("term")
             {
-                log.note(leader: name, term: term, at: record.time)
+                log.record(leader: name, term: term, at: record.time)
             }
             record.ending.wait(until: Clock.now() + .milliseconds(20))
         }

@@ -10,18 +10,18 @@ struct DrillGap: Sendable, Equatable {
     /// The longest time between two responses, in nanoseconds.
     var longest: Int64
     /// Whether responses resumed after the fault was undone. Also true if the run ended too soon to tell.
-    var isOver: Bool
+    var hasRecovered: Bool
 
     /// Finds the longest gap between response times that ends after `begun`.
-    init(among answers: [Int64], from begun: Int64, undone: Int64, to end: Int64) {
-        let times = answers.filter { $0 <= end }.sorted()
+    init(among responses: [Int64], from begun: Int64, undone: Int64, to end: Int64) {
+        let times = responses.filter { $0 <= end }.sorted()
         longest = 0
         var last = begun
         for time in times + [end] {
             if time > begun { longest = max(longest, time - last) }
             last = time
         }
-        isOver = end - undone < 1_000_000_000 || (times.last ?? 0) > undone
+        hasRecovered = end - undone < 1_000_000_000 || (times.last ?? 0) > undone
     }
 
     var milliseconds: Int64 { (longest + 500_000) / 1_000_000 }
@@ -52,60 +52,61 @@ struct DrillReport: Sendable {
     }
 
     var drill: String
-    var span: Instant.Span
+    var span: Instant.TimeAmount
     var events: [DrillLog.Event]
     var begun: Int64
     private(set) var rows: [Row] = []
     /// The longest gap of any type through any node before the fault, in milliseconds.
-    private(set) var usual: Int64 = 0
+    private(set) var baseline: Int64 = 0
     var check: CheckReport
 
     /// Measures the gaps in the history. `known` is each node's name in the history.
     init(
-        drill: String, span: Instant.Span, log: DrillLog.Contents, nodes: [(name: String, known: String)],
+        drill: String, span: Instant.TimeAmount, log: DrillLog.Contents,
+        nodes: [(name: String, known: String)],
         end: Int64, check: CheckReport
     ) {
         (self.drill, self.span, self.check, events) = (drill, span, check, log.events)
         begun = log.begun ?? end
         let undone = log.undone ?? end
-        var answers: [String: [Kind: [Int64]]] = [:]
+        var responses: [String: [Kind: [Int64]]] = [:]
         for operation in check.history.operations {
             guard case .ok = operation.outcome, let kind = Kind(operation.action),
                 let node = operation.node, let time = operation.returned
             else { continue }
-            answers[node, default: [:]][kind, default: []].append(time)
+            responses[node, default: [:]][kind, default: []].append(time)
         }
         func row(_ name: String, _ known: [String]) -> Row {
             let gaps = Kind.allCases.map { kind in
                 DrillGap(
-                    among: known.flatMap { answers[$0]?[kind] ?? [] }, from: begun, undone: undone, to: end)
+                    among: known.flatMap { responses[$0]?[kind] ?? [] }, from: begun, undone: undone, to: end)
             }
             return Row(name: name, gaps: gaps)
         }
         rows = nodes.map { row($0.name, [$0.known]) } + [row("any node", nodes.map(\.known))]
-        for times in answers.values.flatMap(\.values) {
+        for times in responses.values.flatMap(\.values) {
             let before = times.filter { $0 <= begun }.sorted()
-            for (one, next) in zip(before, before.dropFirst()) { usual = max(usual, next - one) }
+            for (one, next) in zip(before, before.dropFirst()) { baseline = max(baseline, next - one) }
         }
-        usual = (usual + 500_000) / 1_000_000
+        baseline = (baseline + 500_000) / 1_000_000
     }
 
     /// Whether every node has recovered.
-    var isOver: Bool { rows.allSatisfy { $0.gaps.allSatisfy(\.isOver) } }
+    var hasRecovered: Bool { rows.allSatisfy { $0.gaps.allSatisfy(\.hasRecovered) } }
 
     /// The table, the verdict, and any counterexample.
     var text: String {
         let head = ["LONGEST TIME WITHOUT"] + Kind.allCases.map { $0.rawValue.uppercased() }
         let lines = rows.map { row in
             ["through \(row.name)"]
-                + row.gaps.map { "\($0.milliseconds) ms" + ($0.isOver ? "" : ", not recovered") }
+                + row.gaps.map { "\($0.milliseconds) ms" + ($0.hasRecovered ? "" : ", not recovered") }
         }
         var text = "\n" + Terminal.table([head] + lines)
-        text += "Before the drill it was \(usual) ms at most.\n"
-        text += "\nverdict: \(CheckReport.word(check.judgement.verdict))"
+        text += "Before the drill it was \(baseline) ms at most.\n"
+        text += "\nverdict: \(CheckReport.name(check.verdicts.verdict))"
         text += " (\(check.history.operations.count) operations)\n"
         if let file = check.file { text += "history: \(file)\n" }
-        if let example = check.judgement.verdict.counterexample { text += "\n\(example.text)" }
+        if let example = check.verdicts.verdict.counterexample { text += "\n\(example.text)" }
         return text
     }
 
@@ -120,7 +121,7 @@ struct DrillReport: Sendable {
         for event in events {
             json.beginObject()
             json.field("ms", (event.time - begun) / 1_000_000)
-            json.field("event", event.words)
+            json.field("event", event.message)
             json.endObject()
         }
         json.endArray()
@@ -132,15 +133,15 @@ struct DrillReport: Sendable {
             for (kind, gap) in zip(["writes_ms", "reads_ms", "stale_reads_ms"], row.gaps) {
                 json.field(kind, gap.milliseconds)
             }
-            json.field("is_back", row.gaps.allSatisfy(\.isOver))
+            json.field("is_back", row.gaps.allSatisfy(\.hasRecovered))
             json.endObject()
         }
         json.endArray()
-        json.field("usual_ms", usual)
-        json.field("verdict", CheckReport.word(check.judgement.verdict))
+        json.field("usual_ms", baseline)
+        json.field("verdict", CheckReport.name(check.verdicts.verdict))
         json.field("operations", check.history.operations.count)
         if let file = check.file { json.field("history", file) }
-        if let example = check.judgement.verdict.counterexample { json.field("evidence", example.text) }
+        if let example = check.verdicts.verdict.counterexample { json.field("evidence", example.text) }
         json.endObject()
         return json.take() + [10]
     }

@@ -3,7 +3,7 @@ import Simulator
 
 extension ExploreBounds {
     /// The numeric options: each one's name, its value if given, and the bound that it overrides.
-    private var numbers: [(name: String, value: Int?, bound: WritableKeyPath<SmallScope.Bounds, Int>)] {
+    private var numbers: [(name: String, value: Int?, bound: WritableKeyPath<ModelChecker.Bounds, Int>)] {
         [
             ("nodes", nodes, \.nodes), ("terms", terms, \.terms), ("entries", entries, \.entries),
             ("timeouts", timeouts, \.timeouts), ("heartbeats", heartbeats, \.heartbeats),
@@ -22,25 +22,25 @@ extension ExploreBounds {
 
     /// The command-line arguments for these bounds.
     var arguments: [String] {
-        var words: [String] = []
-        for number in numbers { if let value = number.value { words += ["--\(number.name)", "\(value)"] } }
-        if let haste { words += ["--haste", "\(haste)"] }
-        if let order { words += ["--order", order.rawValue] }
-        if let start { words += ["--start", start.rawValue] }
-        if mirrorImages { words.append("--mirror-images") }
-        return words
+        var result: [String] = []
+        for number in numbers { if let value = number.value { result += ["--\(number.name)", "\(value)"] } }
+        if let haste { result += ["--haste", "\(haste)"] }
+        if let order { result += ["--order", order.rawValue] }
+        if let start { result += ["--start", start.rawValue] }
+        if mirrorImages { result.append("--mirror-images") }
+        return result
     }
 
-    func apply(to bounds: inout SmallScope.Bounds) {
+    func apply(to bounds: inout ModelChecker.Bounds) {
         for number in numbers { if let value = number.value { bounds[keyPath: number.bound] = value } }
         if let haste { bounds.haste = haste }
         if let order { bounds.order = .init(order) }
         if let start { bounds.start = .init(start) }
-        if mirrorImages { bounds.mergesMirrorImages = false }
+        if mirrorImages { bounds.usesSymmetryReduction = false }
     }
 }
 
-extension SmallScope.Order {
+extension ModelChecker.Order {
     fileprivate init(_ name: OrderName) {
         switch name {
         case .any: self = .any
@@ -50,7 +50,7 @@ extension SmallScope.Order {
     }
 }
 
-extension SmallScope.Start {
+extension ModelChecker.Start {
     fileprivate init(_ name: StartName) {
         switch name {
         case .fresh: self = .fresh

@@ -37,29 +37,29 @@ struct ExploreCommand: ParsableCommand {
     }
 
     /// Returns the scopes to search, with the overrides applied.
-    func scopes() throws -> [SmallScope.Scope] {
+    func scopes() throws -> [ModelChecker.Scope] {
         var names = search.scope
-        if names.isEmpty && !changes.isEmpty { names = [SmallScope.scopes[0].name] }
-        var scopes: [SmallScope.Scope] = []
+        if names.isEmpty && !changes.isEmpty { names = [ModelChecker.scopes[0].name] }
+        var scopes: [ModelChecker.Scope] = []
         for name in names {
-            guard let scope = SmallScope.scopes.first(where: { $0.name == name }) else {
-                let known = SmallScope.scopes.map(\.name).joined(separator: ", ")
+            guard let scope = ModelChecker.scopes.first(where: { $0.name == name }) else {
+                let known = ModelChecker.scopes.map(\.name).joined(separator: ", ")
                 throw ValidationError("--scope: unknown scope \"\(name)\"; choose from \(known)")
             }
             scopes.append(scope)
         }
-        if names.isEmpty { scopes = SmallScope.scopes }
-        for place in scopes.indices { changes.apply(to: &scopes[place].bounds) }
+        if names.isEmpty { scopes = ModelChecker.scopes }
+        for index in scopes.indices { changes.apply(to: &scopes[index].bounds) }
         return scopes
     }
 
     private func list() {
         Terminal.line("Scopes:")
         Terminal.write(
-            Terminal.table(SmallScope.scopes.map { ["  " + $0.name, $0.words] }), to: STDOUT_FILENO)
+            Terminal.table(ModelChecker.scopes.map { ["  " + $0.name, $0.summary] }), to: STDOUT_FILENO)
         Terminal.line()
         Terminal.line("Invariants:")
-        for invariant in SmallScope.invariants {
+        for invariant in ModelChecker.invariants {
             Terminal.line("  \(invariant.name)")
             Terminal.line("      \(invariant.words)")
         }

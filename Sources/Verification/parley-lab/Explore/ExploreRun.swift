@@ -7,7 +7,7 @@ import Primitives
 import Simulator
 
 struct ExploreRun: ~Copyable {
-    private let scopes: [SmallScope.Scope]
+    private let scopes: [ModelChecker.Scope]
     private let arguments: [String]
     private let started = Clock.now()
     private let deadline: Instant
@@ -25,22 +25,24 @@ struct ExploreRun: ~Copyable {
         let process: ChildProcess
         let started = Clock.now()
         var splitter = LineSplitter()
-        var progress: SmallScope.Progress?
+        var progress: ModelChecker.Progress?
         var core: (state: Int, step: UInt32)?
         var violation: (depth: Int, invariant: String, text: String)?
         var trace: [String] = []
-        var ending: SmallScope.Ending?
-        var lastWords: [String] = []
+        var ending: ModelChecker.Ending?
+        var otherOutput: [String] = []
         var hasEnded = false
     }
 
     init(
-        scopes: [SmallScope.Scope], arguments: [String], jobs: Int, minutes: Int?
+        scopes: [ModelChecker.Scope], arguments: [String], jobs: Int, minutes: Int?
     ) throws(CommandFailure) {
         self.scopes = scopes
         self.arguments = arguments
         deadline = minutes.map { Clock.now() + .seconds(60 * $0) } ?? .never
-        poller = try system("cannot wait for processes") { () throws(SystemError) in try Poller(batch: 64) }
+        poller = try withSystemErrors("cannot wait for processes") { () throws(SystemError) in
+            try Poller(batch: 64)
+        }
         workers = [Worker?](repeating: nil, count: min(jobs, scopes.count))
     }
 
@@ -49,7 +51,7 @@ struct ExploreRun: ~Copyable {
         var ready: [Poller.Ready] = []
         while true {
             let isOver = Clock.now() >= deadline
-            for place in workers.indices where workers[place] == nil && !isOver { try start(place) }
+            for slot in workers.indices where workers[slot] == nil && !isOver { try start(slot) }
             guard workers.contains(where: { $0 != nil }) else { break }
             if isOver { for worker in workers { worker?.process.signal(SIGTERM) } }
             poller.wait(until: min(deadline, Clock.now() + .milliseconds(500)), into: &ready)
@@ -61,22 +63,22 @@ struct ExploreRun: ~Copyable {
         return failures == 0
     }
 
-    private mutating func start(_ place: Int) throws(CommandFailure) {
+    private mutating func start(_ slot: Int) throws(CommandFailure) {
         guard next < scopes.count else { return }
-        let words = ["explore", "--worker", "--scope", scopes[next].name] + arguments
-        let process = try system("cannot start a process") { () throws(SystemError) in
-            try ChildProcess(arguments: words)
+        let commandLine = ["explore", "--worker", "--scope", scopes[next].name] + arguments
+        let process = try withSystemErrors("cannot start a process") { () throws(SystemError) in
+            try ChildProcess(arguments: commandLine)
         }
-        try system("cannot wait for a process") { () throws(SystemError) in
-            try poller.add(process.output, token: UInt64(place), for: .read)
+        try withSystemErrors("cannot wait for a process") { () throws(SystemError) in
+            try poller.add(process.output, token: UInt64(slot), for: .read)
         }
-        workers[place] = Worker(scope: next, process: process)
+        workers[slot] = Worker(scope: next, process: process)
         next += 1
     }
 
     /// Reads a worker's output, and reports its result once the output ends.
-    private mutating func read(_ place: Int) {
-        guard var worker = workers[place] else { return }
+    private mutating func read(_ slot: Int) {
+        guard var worker = workers[slot] else { return }
         var chunk = [UInt8](repeating: 0, count: 65_536)
         while !worker.hasEnded {
             let count = Glibc.read(worker.process.output.number, &chunk, chunk.count)
@@ -84,31 +86,31 @@ struct ExploreRun: ~Copyable {
             if count < 0 && errno == EAGAIN { break }
             worker.hasEnded = count <= 0
             for line in count > 0 ? worker.splitter.add(chunk[..<count]) : [worker.splitter.finish()] {
-                take(String(decoding: line, as: UTF8.self), &worker)
+                handle(String(decoding: line, as: UTF8.self), &worker)
             }
         }
-        workers[place] = worker
+        workers[slot] = worker
         guard worker.hasEnded else { return }
         poller.remove(worker.process.output)
         while worker.process.reap() == nil { usleep(1000) }
-        workers[place] = nil
-        settle(worker)
+        workers[slot] = nil
+        finish(worker)
     }
 
-    private func take(_ text: String, _ worker: inout Worker) {
+    private func handle(_ text: String, _ worker: inout Worker) {
         switch ExploreWorker.Line(text) {
         case .core(let state, let step): worker.core = (state, step)
         case .progress(let progress): worker.progress = progress
         case .violation(let depth, let invariant, let text): worker.violation = (depth, invariant, text)
         case .step(let text): worker.trace.append(text)
         case .end(let ending): worker.ending = ending
-        case nil: if !text.isEmpty { worker.lastWords.append(Terminal.printable(Array(text.utf8))) }
+        case nil: if !text.isEmpty { worker.otherOutput.append(Terminal.printable(Array(text.utf8))) }
         }
     }
 
     // MARK: - Reporting
 
-    private mutating func settle(_ worker: Worker) {
+    private mutating func finish(_ worker: Worker) {
         let scope = scopes[worker.scope]
         let took = Clock.now() - worker.started
         var ending = worker.ending
@@ -117,19 +119,19 @@ struct ExploreRun: ~Copyable {
         rows[worker.scope] = row(scope, worker.progress, ending, took)
         if let violation = worker.violation {
             failures += 1
-            tell(scope, "\(violation.invariant): \(violation.text)", worker.trace)
+            report(scope, "\(violation.invariant): \(violation.text)", worker.trace)
         } else if ending == nil {
             failures += 1
-            let words = worker.lastWords.first ?? worker.process.reap()?.description ?? "no output"
+            let summary = worker.otherOutput.first ?? worker.process.reap()?.description ?? "no output"
             var trace: [String] = []
             if let core = worker.core {
-                trace = SmallScope.trace(scope.bounds, to: core.state, step: core.step)
+                trace = ModelChecker.trace(scope.bounds, to: core.state, step: core.step)
             }
-            tell(scope, "the process stopped: \(words)", trace)
+            report(scope, "the process stopped: \(summary)", trace)
         }
     }
 
-    private func tell(_ scope: SmallScope.Scope, _ text: String, _ trace: [String]) {
+    private func report(_ scope: ModelChecker.Scope, _ text: String, _ trace: [String]) {
         if Terminal.isInteractive { Terminal.write("\r\u{1b}[K", to: STDOUT_FILENO) }
         Terminal.line("\(scope.name): \(text)")
         for line in trace { Terminal.line("  " + line) }
@@ -138,10 +140,10 @@ struct ExploreRun: ~Copyable {
     }
 
     private func row(
-        _ scope: SmallScope.Scope, _ progress: SmallScope.Progress?, _ ending: SmallScope.Ending?,
-        _ took: Instant.Span
+        _ scope: ModelChecker.Scope, _ progress: ModelChecker.Progress?, _ ending: ModelChecker.Ending?,
+        _ took: Instant.TimeAmount
     ) -> [String] {
-        let words =
+        let summary =
             switch ending {
             case .complete: "complete"
             case .violation: "invariant violated"
@@ -150,11 +152,11 @@ struct ExploreRun: ~Copyable {
             case .interrupted: "out of time"
             case nil: "the process stopped"
             }
-        guard let progress else { return [scope.name, "", "", "", "", "", words] }
+        guard let progress else { return [scope.name, "", "", "", "", "", summary] }
         let rate = progress.states * 1000 / max(1, Int(took.milliseconds))
         return [
             scope.name, "\(progress.states)", "\(progress.depth)", "\(progress.transitions)",
-            "\(progress.nodeStates)", "\(rate)", words,
+            "\(progress.nodeStates)", "\(rate)", summary,
         ]
     }
 

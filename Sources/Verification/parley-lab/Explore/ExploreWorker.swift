@@ -11,10 +11,10 @@ struct ExploreWorker {
     /// One line of the worker's output.
     enum Line: Equatable {
         case core(state: Int, step: UInt32)
-        case progress(SmallScope.Progress)
+        case progress(ModelChecker.Progress)
         case violation(depth: Int, invariant: String, text: String)
         case step(String)
-        case end(SmallScope.Ending)
+        case end(ModelChecker.Ending)
 
         var text: String {
             switch self {
@@ -45,7 +45,7 @@ struct ExploreWorker {
             case "@progress":
                 guard numbers.count == 8 else { return nil }
                 self = .progress(
-                    SmallScope.Progress(
+                    ModelChecker.Progress(
                         states: numbers[0], expanded: numbers[1], transitions: numbers[2], depth: numbers[3],
                         nodeStates: numbers[4], messages: numbers[5], runs: numbers[6], bytes: numbers[7]))
             case "@violation":
@@ -54,39 +54,39 @@ struct ExploreWorker {
                 self = .violation(depth: depth, invariant: parts[1], text: parts[2])
             case "@step": self = .step(String(rest))
             case "@end":
-                guard let ending = SmallScope.Ending(rawValue: String(rest)) else { return nil }
+                guard let ending = ModelChecker.Ending(rawValue: String(rest)) else { return nil }
                 self = .end(ending)
             default: return nil
             }
         }
     }
 
-    func run(_ bounds: SmallScope.Bounds, states: Int, bytes: Int) {
-        var search = SmallScope.Search()
+    func run(_ bounds: ModelChecker.Bounds, states: Int, bytes: Int) {
+        var search = ModelChecker.Search()
         search.states = states
         search.bytes = bytes
-        search.beforeRun = { say(.core(state: $0, step: $1)) }
-        var toldAt = Clock.now()
-        search.goesOn = { progress in
-            if Clock.now() - toldAt > .milliseconds(200) {
-                toldAt = Clock.now()
-                say(.progress(progress))
+        search.beforeRun = { emit(.core(state: $0, step: $1)) }
+        var reportedAt = Clock.now()
+        search.shouldContinue = { progress in
+            if Clock.now() - reportedAt > .milliseconds(200) {
+                reportedAt = Clock.now()
+                emit(.progress(progress))
             }
             return true
         }
-        let result = SmallScope.explore(bounds, search)
-        say(.progress(result.progress))
+        let result = ModelChecker.explore(bounds, search)
+        emit(.progress(result.progress))
         if let violation = result.violation {
-            say(
+            emit(
                 .violation(
                     depth: violation.depth, invariant: violation.invariant, text: violation.text))
-            for line in violation.trace { say(.step(line)) }
+            for line in violation.trace { emit(.step(line)) }
         }
-        say(.end(result.ending))
+        emit(.end(result.ending))
     }
 
     /// Writes a whole line, waiting if the non-blocking pipe is full.
-    private func say(_ line: Line) {
+    private func emit(_ line: Line) {
         let bytes = Array((line.text + "\n").utf8)
         bytes.withUnsafeBytes { buffer in
             var done = 0
@@ -95,8 +95,8 @@ struct ExploreWorker {
                 if written > 0 {
                     done += written
                 } else if errno == EAGAIN {
-                    var wish = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
-                    poll(&wish, 1, 1000)
+                    var pollDescriptor = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+                    poll(&pollDescriptor, 1, 1000)
                 } else if errno != EINTR {
                     exit(ExitStatus.failure.rawValue)
                 }

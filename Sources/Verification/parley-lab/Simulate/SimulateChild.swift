@@ -34,17 +34,17 @@ final class SimulateChild {
     }
 
     /// Waits for the process to exit, passing each line to `body`.
-    func finish(_ body: (String) -> Void) -> Ending {
+    func finish(_ body: (String) -> Void) -> TerminationStatus {
         while !hasEnded {
-            var wish = pollfd(fd: process.output.number, events: Int16(POLLIN), revents: 0)
-            poll(&wish, 1, 1000)
+            var pollDescriptor = pollfd(fd: process.output.number, events: Int16(POLLIN), revents: 0)
+            poll(&pollDescriptor, 1, 1000)
             for line in readLines() { body(line) }
         }
         return waitForEnd()
     }
 
     /// Waits for the process to exit, which follows immediately after its output ends.
-    func waitForEnd() -> Ending {
+    func waitForEnd() -> TerminationStatus {
         while true {
             if let ending = process.reap() { return ending }
             usleep(1000)

@@ -94,16 +94,16 @@ struct SimulateTrial {
 
     /// The command-line arguments for this trial.
     var arguments: [String] {
-        var words = ["--profile", name.rawValue]
-        if let nodes { words += ["--nodes", "\(nodes)"] }
-        if !reduction.isEmpty { words += ["--reduce", reduction.description] }
-        if let plant { words += ["--plant", plant] }
-        return words
+        var parts = ["--profile", name.rawValue]
+        if let nodes { parts += ["--nodes", "\(nodes)"] }
+        if !reduction.isEmpty { parts += ["--reduce", reduction.description] }
+        if let plant { parts += ["--plant", plant] }
+        return parts
     }
 
     /// Returns the command that reproduces a seed.
     func command(_ seed: UInt64) -> String {
-        let words = arguments.map { $0.contains(";") || $0.contains("=") ? "'\($0)'" : $0 }
-        return "parley simulate --seed \(hex(seed)) " + words.joined(separator: " ")
+        let parts = arguments.map { $0.contains(";") || $0.contains("=") ? "'\($0)'" : $0 }
+        return "parley simulate --seed \(hex(seed)) " + parts.joined(separator: " ")
     }
 }

@@ -11,7 +11,7 @@ struct SimulateMany: ~Copyable {
     /// The number of seeds that one process runs before it is replaced.
     private static let batch = 64
     /// The number of failures reported in detail. The rest are only listed.
-    private static let told = 3
+    private static let maxDetailedFailures = 3
 
     private let trial: SimulateTrial
     private let first: UInt64
@@ -28,7 +28,7 @@ struct SimulateMany: ~Copyable {
     private var next = 0
     private var total = Statistics()
     private var failures: [Failure] = []
-    private var marks = MarkCounts()
+    private var marks = CoverageTotals()
     /// A combination of all run hashes that does not depend on completion order.
     private var hashes: UInt64 = 0
     private var toRepeat: [(seed: UInt64, hash: TraceHash)] = []
@@ -47,7 +47,7 @@ struct SimulateMany: ~Copyable {
         /// The indices of the seeds that the worker has not started yet.
         var numbers: Range<Int>
         var current: UInt64?
-        var lastWords = ""
+        var lastOutput = ""
     }
 
     init(
@@ -63,7 +63,9 @@ struct SimulateMany: ~Copyable {
         self.twice = twice
         deadline = minutes.map { Clock.now() + .seconds(60 * $0) } ?? .never
         shownAt = Clock.now()
-        poller = try system("cannot wait for processes") { () throws(SystemError) in try Poller(batch: 64) }
+        poller = try withSystemErrors("cannot wait for processes") { () throws(SystemError) in
+            try Poller(batch: 64)
+        }
         workers = [Worker?](repeating: nil, count: jobs)
     }
 
@@ -75,7 +77,7 @@ struct SimulateMany: ~Copyable {
         var ready: [Poller.Ready] = []
         while true {
             if Clock.now() >= deadline { isStopping = true }
-            for place in workers.indices where workers[place] == nil { try start(place) }
+            for slot in workers.indices where workers[slot] == nil { try start(slot) }
             guard workers.contains(where: { $0 != nil }) else { break }
             poller.wait(until: Clock.now() + .milliseconds(500), into: &ready)
             for event in ready { read(Int(event.token)) }
@@ -85,71 +87,73 @@ struct SimulateMany: ~Copyable {
         if Terminal.isInteractive { Terminal.write("\r\u{1b}[K", to: 1) }
         try compare()
         summarize()
-        for failure in failures.prefix(Self.told) where !stopsAtFirst || tries > 0 { try tell(failure) }
-        return failures.isEmpty && hasSeenEnough()
+        for failure in failures.prefix(Self.maxDetailedFailures) where !stopsAtFirst || tries > 0 {
+            try report(failure)
+        }
+        return failures.isEmpty && meetsCoverage()
     }
 
     // MARK: - Processes
 
-    private mutating func start(_ place: Int) throws(CommandFailure) {
+    private mutating func start(_ slot: Int) throws(CommandFailure) {
         guard !isStopping, next < count else { return }
         let end = count - next > Self.batch ? next + Self.batch : count
         let numbers = next..<end
         next = end
-        workers[place] = try worker(numbers, place)
+        workers[slot] = try worker(numbers, slot)
     }
 
-    private mutating func worker(_ numbers: Range<Int>, _ place: Int) throws(CommandFailure) -> Worker {
+    private mutating func worker(_ numbers: Range<Int>, _ slot: Int) throws(CommandFailure) -> Worker {
         var arguments = [
             "--worker", "--from", hex(first &+ UInt64(numbers.lowerBound)), "--seeds", "\(numbers.count)",
         ]
         if showsMarks { arguments.append("--marks") }
-        let child = try system("cannot start a process") { () throws(SystemError) in
+        let child = try withSystemErrors("cannot start a process") { () throws(SystemError) in
             try SimulateChild(arguments + trial.arguments)
         }
-        try system("cannot wait for a process") { () throws(SystemError) in
-            try poller.add(child.process.output, token: UInt64(place), for: .read)
+        try withSystemErrors("cannot wait for a process") { () throws(SystemError) in
+            try poller.add(child.process.output, token: UInt64(slot), for: .read)
         }
         return Worker(child: child, numbers: numbers)
     }
 
-    private mutating func read(_ place: Int) {
-        guard var worker = workers[place] else { return }
-        for line in worker.child.readLines() { take(line, &worker) }
-        workers[place] = worker
+    private mutating func read(_ slot: Int) {
+        guard var worker = workers[slot] else { return }
+        for line in worker.child.readLines() { handle(line, &worker) }
+        workers[slot] = worker
         guard worker.child.hasEnded else { return }
         poller.remove(worker.child.process.output)
         let ending = worker.child.waitForEnd()
-        workers[place] = nil
+        workers[slot] = nil
         guard !isStopping || worker.current == nil else { return }
         if let seed = worker.current {
             // The worker died during a run.
-            let words = worker.lastWords.isEmpty ? ending.description : worker.lastWords
-            fail(Failure(seed: seed, invariant: "trap", details: words, at: nil))
+            let summary = worker.lastOutput.isEmpty ? ending.description : worker.lastOutput
+            fail(Failure(seed: seed, invariant: "trap", details: summary, at: nil))
         }
         guard !isStopping, !worker.numbers.isEmpty else { return }
         // Start a new worker for the rest of the batch.
-        workers[place] = try? self.worker(worker.numbers, place)
+        workers[slot] = try? self.worker(worker.numbers, slot)
     }
 
-    private mutating func take(_ text: String, _ worker: inout Worker) {
+    private mutating func handle(_ text: String, _ worker: inout Worker) {
         switch SimulateWorker.Line(text) {
         case .begins(let seed):
             worker.current = seed
             worker.numbers = worker.numbers.dropFirst()
         case .passed(let seed, let hash, let statistics):
             worker.current = nil
-            note(seed, hash, statistics)
+            record(seed, hash, statistics)
         case .failed(let seed, let at, let hash, let statistics, let invariant, let details):
             worker.current = nil
-            note(seed, hash, statistics)
+            record(seed, hash, statistics)
             fail(Failure(seed: seed, invariant: invariant, details: details, at: at))
         case .marks(let counts): marks.merge(counts)
-        case nil: worker.lastWords = Terminal.printable(Array(text.utf8))
+        case nil: worker.lastOutput = Terminal.printable(Array(text.utf8))
         }
     }
 
-    private mutating func note(_ seed: UInt64, _ hash: TraceHash, _ statistics: Statistics) {
+    private mutating func record(_ seed: UInt64, _ hash: TraceHash, _ statistics: Statistics) {
         total.add(statistics)
         hashes &+= fnv1a("\(seed) \(hash)".utf8)
         if twice, (seed &- first) % 100 == 0 { toRepeat.append((seed, hash)) }
@@ -191,7 +195,7 @@ struct SimulateMany: ~Copyable {
         for (seed, hash) in toRepeat {
             var found: TraceHash?
             let arguments = ["--worker", "--from", hex(seed), "--seeds", "1"] + trial.arguments
-            let child = try system("cannot start a process") { () throws(SystemError) in
+            let child = try withSystemErrors("cannot start a process") { () throws(SystemError) in
                 try SimulateChild(arguments)
             }
             _ = child.finish { line in
@@ -214,12 +218,12 @@ struct SimulateMany: ~Copyable {
             "\(total.runs) seeds, \(failures.count) failed, \(rate) a minute; \(hours / 3600) h "
                 + "\(hours / 60 % 60) min \(hours % 60) s of virtual time")
         Terminal.line(
-            "\(total.operations) operations: \(total.answered) answered, \(total.refused) refused, "
+            "\(total.operations) operations: \(total.completed) answered, \(total.rejected) refused, "
                 + "\(total.unknown) unknown; \(total.events) events, \(total.turns) turns, "
-                + "\(total.posts) requests between nodes")
+                + "\(total.peerRequests) requests between nodes")
         Terminal.line(
             "\(total.elections) elections, \(total.checkpoints) checkpoints, \(total.installs) snapshots "
-                + "installed, \(total.refusals) starts refused, \(total.silentLosses) silent losses, "
+                + "installed, \(total.failedStarts) starts refused, \(total.silentLosses) silent losses, "
                 + "\(total.rejoined) rejoined")
         Terminal.line("faults: " + total.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
         if !toRepeat.isEmpty { Terminal.line("\(toRepeat.count) seeds were run twice and compared") }
@@ -229,7 +233,7 @@ struct SimulateMany: ~Copyable {
     }
 
     /// Returns whether all coverage targets were reached, if enough runs were counted.
-    private func hasSeenEnough() -> Bool {
+    private func meetsCoverage() -> Bool {
         guard let profile = trial.profile else {
             let missing = LifecycleSituation.missing(in: total)
             for situation in missing {
@@ -245,10 +249,10 @@ struct SimulateMany: ~Copyable {
         return rare.isEmpty
     }
 
-    private func tell(_ failure: Failure) throws(CommandFailure) {
+    private func report(_ failure: Failure) throws(CommandFailure) {
         Terminal.line()
         Terminal.line("seed \(hex(failure.seed)): \(failure.invariant): \(failure.details)")
-        try SimulateReport(trial: trial, seed: failure.seed, tries: tries).tell(
+        try SimulateReport(trial: trial, seed: failure.seed, tries: tries).printReport(
             invariant: failure.invariant, at: failure.at)
     }
 }

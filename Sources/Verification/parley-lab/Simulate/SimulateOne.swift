@@ -18,7 +18,7 @@ struct SimulateOne {
             for line in TraceLines.legend { Terminal.line(line) }
             Terminal.line()
         }
-        var observers: [any Observer] = [Chronicler(seed: seed)]
+        var observers: [any Observer] = [InvariantChecker(seed: seed)]
         if trace { observers.insert(TraceLines { Terminal.line($0) }, at: 0) }
         let simulation = Simulation(plan: plan, observers: observers)
         let outcome = simulation.run()
@@ -26,8 +26,8 @@ struct SimulateOne {
         Terminal.line()
         Terminal.line(
             "\(outcome.step) steps in \(secondsText(outcome.at)) virtual seconds, "
-                + "\(statistics.operations) operations (\(statistics.answered) answered, "
-                + "\(statistics.refused) refused, \(statistics.unknown) unknown), "
+                + "\(statistics.operations) operations (\(statistics.completed) answered, "
+                + "\(statistics.rejected) refused, \(statistics.unknown) unknown), "
                 + "\(statistics.elections) elections, \(statistics.checkpoints) checkpoints, "
                 + "\(statistics.installs) snapshots installed")
         Terminal.line("trace hash \(outcome.hash)")
@@ -37,7 +37,7 @@ struct SimulateOne {
         }
         Terminal.line("failed at \(secondsText(outcome.at)) s: \(violation)")
         if !trace {
-            try SimulateReport(trial: trial, seed: seed, tries: tries).tell(
+            try SimulateReport(trial: trial, seed: seed, tries: tries).printReport(
                 invariant: violation.invariant, at: outcome.at)
         }
         return false
@@ -70,7 +70,7 @@ struct SimulateReport {
     var seed: UInt64
     var tries: Int
 
-    func tell(invariant: String, at: Instant?) throws(CommandFailure) {
+    func printReport(invariant: String, at: Instant?) throws(CommandFailure) {
         var smaller = trial
         if tries > 0, let plan = trial.plan(seed) {
             var minimizer = Minimizer(plan: plan, invariant: invariant, limit: tries) { reduction in
@@ -81,7 +81,8 @@ struct SimulateReport {
             minimizer.run(failedAt: at ?? Instant(nanoseconds: .max))
             smaller.reduction = minimizer.best
             Terminal.line()
-            Terminal.line("the smallest run found in \(minimizer.tries) tries that fails in the same way:")
+            Terminal.line(
+                "the smallest run found in \(minimizer.attemptCount) tries that fails in the same way:")
             Terminal.line("  " + smaller.command(seed))
             for line in smaller.plan(seed)?.description ?? [] { Terminal.line("  " + line) }
         }

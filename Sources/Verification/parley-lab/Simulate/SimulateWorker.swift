@@ -15,7 +15,7 @@ struct SimulateWorker {
         case begins(seed: UInt64)
         case passed(seed: UInt64, TraceHash, Statistics)
         case failed(seed: UInt64, at: Instant, TraceHash, Statistics, invariant: String, details: String)
-        case marks(MarkCounts)
+        case marks(CoverageTotals)
 
         var text: String {
             switch self {
@@ -34,23 +34,23 @@ struct SimulateWorker {
             guard text.hasPrefix("@") else { return nil }
             let tabs = text.split(separator: "\t", maxSplits: 2, omittingEmptySubsequences: false)
             if text.hasPrefix("@marks ") {
-                guard let counts = MarkCounts(text: String(text.dropFirst(7))) else { return nil }
+                guard let counts = CoverageTotals(text: String(text.dropFirst(7))) else { return nil }
                 self = .marks(counts)
                 return
             }
-            let words = tabs[0].split(separator: " ", maxSplits: tabs.count == 3 ? 4 : 3).map(String.init)
-            guard words.count >= 2, let seed = Seed(argument: words[1])?.number else { return nil }
-            switch words[0] {
+            let fields = tabs[0].split(separator: " ", maxSplits: tabs.count == 3 ? 4 : 3).map(String.init)
+            guard fields.count >= 2, let seed = Seed(argument: fields[1])?.number else { return nil }
+            switch fields[0] {
             case "@begins": self = .begins(seed: seed)
             case "@passed":
-                guard words.count == 4, let hash = TraceHash(words[2]),
-                    let statistics = Statistics(text: words[3])
+                guard fields.count == 4, let hash = TraceHash(fields[2]),
+                    let statistics = Statistics(text: fields[3])
                 else { return nil }
                 self = .passed(seed: seed, hash, statistics)
             case "@failed":
-                guard words.count == 5, tabs.count == 3, let at = Int64(words[2]),
-                    let hash = TraceHash(words[3]),
-                    let statistics = Statistics(text: String(words[4].dropLast(while: { $0 == " " })))
+                guard fields.count == 5, tabs.count == 3, let at = Int64(fields[2]),
+                    let hash = TraceHash(fields[3]),
+                    let statistics = Statistics(text: String(fields[4].dropLast(while: { $0 == " " })))
                 else { return nil }
                 self = .failed(
                     seed: seed, at: Instant(nanoseconds: at), hash, statistics,
@@ -61,41 +61,41 @@ struct SimulateWorker {
     }
 
     func run(from first: UInt64, count: Int) {
-        var marks = MarkCounts()
+        var marks = CoverageTotals()
         for number in 0..<UInt64(max(0, count)) {
             let seed = first &+ number
-            say(.begins(seed: seed))
+            emit(.begins(seed: seed))
             guard let plan = trial.plan(seed) else {
                 let result = LifecycleSimulation(seed: seed).run()
                 report(seed, result.violation, at: result.at, result.hash, result.statistics)
                 continue
             }
-            let chronicler = Chronicler(seed: seed, checks: true, counts: countsMarks)
-            let outcome = Simulation(plan: plan, observers: [chronicler]).run()
+            let checker = InvariantChecker(seed: seed, checks: true, counts: countsMarks)
+            let outcome = Simulation(plan: plan, observers: [checker]).run()
             if countsMarks {
-                marks.merge(chronicler.marks)
+                marks.merge(checker.marks)
                 if number % 64 == 63 {
-                    say(.marks(marks))
-                    marks = MarkCounts()
+                    emit(.marks(marks))
+                    marks = CoverageTotals()
                 }
             }
             report(seed, outcome.violation, at: outcome.at, outcome.hash, outcome.statistics)
         }
-        if countsMarks { say(.marks(marks)) }
+        if countsMarks { emit(.marks(marks)) }
     }
 
     private func report(
         _ seed: UInt64, _ violation: Violation?, at: Instant, _ hash: TraceHash, _ statistics: Statistics
     ) {
-        guard let violation else { return say(.passed(seed: seed, hash, statistics)) }
-        say(
+        guard let violation else { return emit(.passed(seed: seed, hash, statistics)) }
+        emit(
             .failed(
                 seed: seed, at: at, hash, statistics, invariant: violation.invariant,
                 details: violation.details))
     }
 
     /// Writes a whole line, waiting if the non-blocking pipe is full.
-    private func say(_ line: Line) {
+    private func emit(_ line: Line) {
         let bytes = Array((line.text + "\n").utf8)
         bytes.withUnsafeBytes { buffer in
             var done = 0
@@ -104,8 +104,8 @@ struct SimulateWorker {
                 if written > 0 {
                     done += written
                 } else if errno == EAGAIN {
-                    var wish = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
-                    poll(&wish, 1, 1000)
+                    var pollDescriptor = pollfd(fd: STDOUT_FILENO, events: Int16(POLLOUT), revents: 0)
+                    poll(&pollDescriptor, 1, 1000)
                 } else if errno != EINTR {
                     exit(ExitStatus.failure.rawValue)
                 }

@@ -10,67 +10,70 @@ enum BarrierActions {
 
 /// Creates a barrier or changes its settings.
 package struct PutBarrier: AuthorizedAction {
-    package static let code = ActionCode(6, 1), needsRoom = true
-    package var barrier = "", terms = BarrierTerms()
+    package static let code = ActionCode(6, 1), consumesSpace = true
+    package var barrier = "", settings = BarrierSettings()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("barrier", &barrier, .name.needed)
-        try terms.fields(&f)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("barrier", &barrier, .name.required)
+        try settings.fields(&f)
     }
 
-    package var permission: Need { Need(.write, .barriers, barrier) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .barriers, barrier) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> BarrierOutcome {
         guard var found = state.coordination.barrier(barrier) else {
-            guard state.hasRoom else { throw .coordination(.full) }
-            var made = Barrier { ($0.name, $0.terms, $0.createdAt) = (barrier, terms, state.lastTime) }
-            state.coordination.setUsed(&made)
-            return .configured(made, isNew: true)
+            guard state.hasCapacity else { throw .coordination(.full) }
+            var created = Barrier {
+                ($0.name, $0.settings, $0.createdAt) = (barrier, settings, state.lastTime)
+            }
+            state.coordination.touch(&created)
+            return .configured(created, isNew: true)
         }
-        let isSameKind = found.terms.parties == terms.parties && found.terms.isOnce == terms.isOnce
+        let isSameKind =
+            found.settings.parties == settings.parties && found.settings.isOnce == settings.isOnce
         guard isSameKind || found.arrived == 0 else {
-            throw .barrier(.otherParties(barrier, parties: found.terms.parties))
+            throw .barrier(.partiesMismatch(barrier, parties: found.settings.parties))
         }
-        found.terms = terms
-        state.coordination.setUsed(&found)
+        found.settings = settings
+        state.coordination.touch(&found)
         return .configured(found, isNew: false)
     }
 }
 
 /// Records a party's arrival.
 package struct ArriveAtBarrier: AuthorizedAction {
-    package static let code = ActionCode(6, 2), needsRoom = true
+    package static let code = ActionCode(6, 2), consumesSpace = true
     package var barrier = "", arrival = Arrival()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("barrier", &barrier, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("barrier", &barrier, .name.required)
         try arrival.fields(&f)
     }
 
     package var attachedLease: String? { arrival.lease }
 
-    package var permission: Need { Need(.acquire, .barriers, barrier) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .barriers, barrier) }
 
-    package func carryOut(
+    package func apply(
         in state: inout Keyspace, for request: RequestID
-    ) throws(Refusal) -> BarrierOutcome {
+    ) throws(Rejection) -> BarrierOutcome {
         if let lease = arrival.lease, state.lease(lease) == nil { throw .coordination(.leaseNotFound(lease)) }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         var found: Barrier
         if let known = state.coordination.barrier(barrier) {
             found = known
-            guard [0, known.terms.parties].contains(arrival.parties) else {
-                throw .barrier(.otherParties(barrier, parties: known.terms.parties))
+            guard [0, known.settings.parties].contains(arrival.parties) else {
+                throw .barrier(.partiesMismatch(barrier, parties: known.settings.parties))
             }
         } else {
             guard arrival.parties > 0 else { throw .barrier(.notFound(barrier)) }
             found = Barrier { ($0.name, $0.createdAt) = (barrier, state.lastTime) }
-            found.terms.parties = arrival.parties
+            found.settings.parties = arrival.parties
         }
         let outcome = try state.coordination.arrive(&found, arrival, id: request, at: state.lastTime)
-        state.coordination.setUsed(&found)
+        state.coordination.touch(&found)
         return outcome
     }
 }
@@ -81,20 +84,20 @@ package struct LeaveBarrier: AuthorizedAction {
     package var barrier = "", member = "", wait: Int64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("barrier", &barrier, .name.needed)
-        try f("member", &member, .name.needed, "the party's unique name")
-        try f("wait", &wait, .span(0...Limits.queueMilliseconds))
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("barrier", &barrier, .name.required)
+        try f("member", &member, .name.required, "the party's unique name")
+        try f("wait", &wait, .duration(0...Limits.queueMilliseconds))
     }
 
-    package var permission: Need { Need(.acquire, .barriers, barrier) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .barriers, barrier) }
 
-    package func carryOut(
+    package func apply(
         in state: inout Keyspace, for request: RequestID
-    ) throws(Refusal) -> BarrierOutcome {
-        var found = try state.demandBarrier(barrier)
+    ) throws(Rejection) -> BarrierOutcome {
+        var found = try state.requireBarrier(barrier)
         let outcome = try state.coordination.leave(&found, member: member, wait: wait, id: request)
-        state.coordination.setUsed(&found)
+        state.coordination.touch(&found)
         return outcome
     }
 }
@@ -104,18 +107,18 @@ package struct ResetBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 4)
     package var barrier = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("barrier", &barrier, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("barrier", &barrier, .name.required)
     }
 
-    package var permission: Need { Need(.write, .barriers, barrier) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .barriers, barrier) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
-        var found = try state.demandBarrier(barrier)
-        state.coordination.end(&found, .reset)
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> BarrierOutcome {
+        var found = try state.requireBarrier(barrier)
+        state.coordination.removeAllMembers(&found, .reset)
         if found.generation < .max { found.generation += 1 }
         found.broken = nil
-        state.coordination.setUsed(&found)
+        state.coordination.touch(&found)
         return .reset(found)
     }
 }
@@ -124,27 +127,27 @@ package struct DeleteBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 5)
     package var barrier = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("barrier", &barrier, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("barrier", &barrier, .name.required)
     }
 
-    package var permission: Need { Need(.write, .barriers, barrier) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .barriers, barrier) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> BarrierOutcome {
-        state.coordination.delete(try state.demandBarrier(barrier))
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> BarrierOutcome {
+        state.coordination.delete(try state.requireBarrier(barrier))
         return .deleted
     }
 }
 
 extension Keyspace {
-    fileprivate func demandBarrier(_ name: String) throws(Refusal) -> Barrier {
+    fileprivate func requireBarrier(_ name: String) throws(Rejection) -> Barrier {
         guard let barrier = coordination.barrier(name) else { throw .barrier(.notFound(name)) }
         return barrier
     }
 }
 
-extension Refusal {
-    static func barrier(_ refusal: BarrierRefusal) -> Refusal { .coordination(.barrier(refusal)) }
+extension Rejection {
+    static func barrier(_ rejection: BarrierRejection) -> Rejection { .coordination(.barrier(rejection)) }
 }
 
 // MARK: - Reads
@@ -154,7 +157,7 @@ extension Keyspace {
 
     /// Returns barriers in name order, starting after `cursor`.
     package func barriers(after cursor: String? = nil, limit: Int) -> [Barrier] {
-        coordination.things(.barrier, after: cursor, limit: limit)
+        coordination.resources(.barrier, after: cursor, limit: limit)
     }
 
     /// Returns the members of a generation in arrival order. Only the current and the last released

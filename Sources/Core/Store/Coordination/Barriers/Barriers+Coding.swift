@@ -2,10 +2,10 @@ package import Primitives
 
 // The binary encodings of barrier timers and break causes.
 
-extension BarrierBreak.Cause: Coded {
+extension BarrierBreak.Cause: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .leaseEnded(let member): writer.form(1, member)
+        case .leaseEnded(let member): writer.tagged(1, member)
         case .reset: writer.byte(2)
         case .deleted: writer.byte(3)
         case .overtaken: writer.byte(4)
@@ -24,7 +24,7 @@ extension BarrierBreak.Cause: Coded {
 }
 
 /// An optional break cause. Nil is encoded as a zero byte.
-struct Brokenness: Coded {
+struct OptionalBreakCause: BinaryCodable {
     var cause: BarrierBreak.Cause?
     init(_ cause: BarrierBreak.Cause?) { self.cause = cause }
 
@@ -48,7 +48,7 @@ extension BarrierTimer {
         switch code {
         case 30:
             self = .wait(barrier: name, generation: try reader.varint(), member: try reader.string())
-        case 31: self = .end(barrier: name)
+        case 31: self = .expire(barrier: name)
         default: throw .malformed
         }
     }
@@ -56,8 +56,8 @@ extension BarrierTimer {
     /// Writes the timer's code, 30 to 39, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .wait(let name, let generation, let member): writer.form(30, name, generation, member)
-        case .end(let name): writer.form(31, name)
+        case .wait(let name, let generation, let member): writer.tagged(30, name, generation, member)
+        case .expire(let name): writer.tagged(31, name)
         }
     }
 }

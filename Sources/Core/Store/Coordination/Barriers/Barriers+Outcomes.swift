@@ -14,17 +14,19 @@ extension BarrierOutcome: ActionResult {
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .configured(let barrier, let isNew): writer.form(1, barrier, isNew)
+        case .configured(let barrier, let isNew): writer.tagged(1, barrier, isNew)
         case .released(let generation, let index, let parties):
-            writer.form(2, generation, index ?? 0, parties)
-        case .waiting(let generation, let arrived, let parties): writer.form(3, generation, arrived, parties)
-        case .arrived(let generation, let arrived, let parties): writer.form(4, generation, arrived, parties)
-        case .leaving(let generation, let left, let parties): writer.form(5, generation, left, parties)
-        case .left(let generation, let left, let parties): writer.form(6, generation, left, parties)
+            writer.tagged(2, generation, index ?? 0, parties)
+        case .waiting(let generation, let arrived, let parties):
+            writer.tagged(3, generation, arrived, parties)
+        case .arrived(let generation, let arrived, let parties):
+            writer.tagged(4, generation, arrived, parties)
+        case .leaving(let generation, let left, let parties): writer.tagged(5, generation, left, parties)
+        case .left(let generation, let left, let parties): writer.tagged(6, generation, left, parties)
         case .withdrawn(let generation, let arrived, let parties):
-            writer.form(7, generation, arrived, parties)
-        case .broken(let broken): writer.form(8, broken)
-        case .reset(let barrier): writer.form(9, barrier)
+            writer.tagged(7, generation, arrived, parties)
+        case .broken(let broken): writer.tagged(8, broken)
+        case .reset(let barrier): writer.tagged(9, barrier)
         case .deleted: writer.byte(10)
         }
     }
@@ -58,7 +60,7 @@ extension BarrierOutcome: ActionResult {
     }
 }
 
-extension BarrierBreak: Coded {
+extension BarrierBreak: BinaryCodable {
     package func encode(into writer: inout ByteWriter) { writer.values(barrier, generation, cause) }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
@@ -66,22 +68,22 @@ extension BarrierBreak: Coded {
     }
 }
 
-extension BarrierRefusal: Coded {
+extension BarrierRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound
-        case .broken, .otherParties, .otherGeneration, .notArrived: .conflict
+        case .broken, .partiesMismatch, .generationMismatch, .notArrived: .conflict
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let name): writer.form(1, name)
-        case .broken(let broken): writer.form(2, broken)
-        case .otherParties(let name, let parties): writer.form(3, name, parties)
-        case .otherGeneration(let name, let current): writer.form(4, name, current)
-        case .notArrived(let name, let member): writer.form(5, name, member)
+        case .notFound(let name): writer.tagged(1, name)
+        case .broken(let broken): writer.tagged(2, broken)
+        case .partiesMismatch(let name, let parties): writer.tagged(3, name, parties)
+        case .generationMismatch(let name, let current): writer.tagged(4, name, current)
+        case .notArrived(let name, let member): writer.tagged(5, name, member)
         }
     }
 
@@ -89,8 +91,8 @@ extension BarrierRefusal: Coded {
         switch try reader.byte() {
         case 1: self = .notFound(try reader.string())
         case 2: self = .broken(try BarrierBreak(reading: &reader))
-        case 3: self = .otherParties(try reader.string(), parties: try reader.count())
-        case 4: self = .otherGeneration(try reader.string(), current: try reader.varint())
+        case 3: self = .partiesMismatch(try reader.string(), parties: try reader.count())
+        case 4: self = .generationMismatch(try reader.string(), current: try reader.varint())
         case 5: self = .notArrived(try reader.string(), member: try reader.string())
         default: throw .malformed
         }

@@ -30,10 +30,10 @@ extension Coordination {
     private mutating func set(_ barrier: Barrier) { set(RowKey(.barrier, barrier.name), barrier) }
 
     /// Stores a barrier after use and restarts its time to live.
-    mutating func setUsed(_ barrier: inout Barrier) {
+    mutating func touch(_ barrier: inout Barrier) {
         disarm(barrier.timer)
-        let time = barrier.terms.timeToLive
-        barrier.timer = time > 0 ? arm(.barrier(.end(barrier: barrier.name)), milliseconds: time) : 0
+        let time = barrier.settings.timeToLive
+        barrier.timer = time > 0 ? arm(.barrier(.expire(barrier: barrier.name)), milliseconds: time) : 0
         set(barrier)
     }
 
@@ -65,7 +65,7 @@ extension Coordination {
         if member.request == id { disarm(member.timer) } else { settle(&member, outcome) }
         let key = RowKey.member(barrier.name, generation, member.name)
         member.request = id
-        note(id, in: key)
+        trackRequest(id, in: key)
         let target = BarrierTimer.wait(barrier: barrier.name, generation: generation, member: member.name)
         member.timer = arm(.barrier(target), milliseconds: milliseconds)
     }
@@ -74,15 +74,15 @@ extension Coordination {
     private mutating func settle(_ member: inout BarrierMember, _ outcome: BarrierOutcome) {
         guard let request = member.request else { return }
         disarm(member.timer)
-        forget(request)
+        untrackRequest(request)
         (member.request, member.timer) = (nil, 0)
-        news.append(.settled(request, .done(AnyResult(outcome))))
+        notifications.append(.settled(request, .done(AnyResult(outcome))))
     }
 
     /// Removes a member. Its request must already be complete.
     private mutating func remove(_ member: BarrierMember, of barrier: Barrier, _ generation: UInt64) {
         let key = RowKey.member(barrier.name, generation, member.name)
-        if let lease = member.lease { letGo(key, of: lease) }
+        if let lease = member.lease { detachHold(key, of: lease) }
         remove(key)
     }
 
@@ -90,15 +90,15 @@ extension Coordination {
 
     mutating func arrive(
         _ barrier: inout Barrier, _ arrival: Arrival, id: RequestID, at time: WallTime
-    ) throws(Refusal) -> BarrierOutcome {
+    ) throws(Rejection) -> BarrierOutcome {
         let old = member(arrival.member, of: barrier, barrier.released)
-        if let asked = arrival.generation, asked != barrier.generation {
-            guard asked == barrier.released, let old else {
-                throw .barrier(.otherGeneration(barrier.name, current: barrier.generation))
+        if let requested = arrival.generation, requested != barrier.generation {
+            guard requested == barrier.released, let old else {
+                throw .barrier(.generationMismatch(barrier.name, current: barrier.generation))
             }
-            return tell(old, of: barrier)
+            return notifyReleased(old, of: barrier)
         }
-        if let old, !old.isTold, arrival.generation == nil { return tell(old, of: barrier) }
+        if let old, !old.isNotified, arrival.generation == nil { return notifyReleased(old, of: barrier) }
         if let cause = barrier.broken {
             throw .barrier(
                 .broken(BarrierBreak(barrier: barrier.name, generation: barrier.generation, cause: cause)))
@@ -115,7 +115,7 @@ extension Coordination {
             member = found
             if isPlanted(.partyCountsTwice) { barrier.arrived += 1 }
             if member.lease != arrival.lease, let lease = member.lease {
-                letGo(.member(barrier.name, generation, member.name), of: lease)
+                detachHold(.member(barrier.name, generation, member.name), of: lease)
             }
         } else {
             member = BarrierMember { ($0.name, $0.since) = (arrival.member, time) }
@@ -123,10 +123,12 @@ extension Coordination {
             barrier.arrived += 1
         }
         member.lease = arrival.lease
-        if let lease = arrival.lease { hold(.member(barrier.name, generation, member.name), under: lease) }
-        let parties = barrier.terms.parties
+        if let lease = arrival.lease {
+            attachHold(.member(barrier.name, generation, member.name), under: lease)
+        }
+        let parties = barrier.settings.parties
         if barrier.arrived == parties {
-            member.isTold = true
+            member.isNotified = true
             set(member, of: barrier, generation)
             let index = release(&barrier, for: member.name)
             return .released(generation: generation, index: index, parties: parties)
@@ -143,11 +145,11 @@ extension Coordination {
     }
 
     /// Reports the release to a member of the last released generation.
-    private mutating func tell(_ member: BarrierMember, of barrier: Barrier) -> BarrierOutcome {
-        if !member.isTold {
-            var told = member
-            told.isTold = true
-            set(told, of: barrier, barrier.released)
+    private mutating func notifyReleased(_ member: BarrierMember, of barrier: Barrier) -> BarrierOutcome {
+        if !member.isNotified {
+            var notified = member
+            notified.isNotified = true
+            set(notified, of: barrier, barrier.released)
         }
         return .released(
             generation: barrier.released, index: member.index, parties: barrier.releasedParties)
@@ -156,22 +158,22 @@ extension Coordination {
     /// Releases all waiters once every party has arrived. Returns the named member's position in the arrival
     /// order.
     private mutating func release(_ barrier: inout Barrier, for name: String) -> Int {
-        forgetReleased(&barrier, .overtaken)
+        removeReleased(&barrier, .overtaken)
         let generation = barrier.generation
         var found = 0
         let members = members(of: barrier.name, generation).sorted { $0.order < $1.order }
-        for (place, member) in members.enumerated() {
+        for (position, member) in members.enumerated() {
             var member = member
-            member.index = place + 1
+            member.index = position + 1
             if member.name == name { found = member.index }
-            if member.isWaiting { member.isTold = true }
+            if member.isWaiting { member.isNotified = true }
             settle(
                 &member,
-                .released(generation: generation, index: member.index, parties: barrier.terms.parties))
+                .released(generation: generation, index: member.index, parties: barrier.settings.parties))
             set(member, of: barrier, generation)
         }
         (barrier.released, barrier.releasedParties, barrier.left) = (generation, members.count, 0)
-        if !barrier.terms.isOnce, generation < .max {
+        if !barrier.settings.isOnce, generation < .max {
             barrier.generation += 1
             barrier.arrived = 0
         }
@@ -182,9 +184,9 @@ extension Coordination {
 
     mutating func leave(
         _ barrier: inout Barrier, member name: String, wait: Int64, id: RequestID
-    ) throws(Refusal) -> BarrierOutcome {
+    ) throws(Rejection) -> BarrierOutcome {
         let current = barrier.generation
-        let parties = barrier.terms.parties
+        let parties = barrier.settings.parties
         if !barrier.isOpen, var member = member(name, of: barrier, current) {
             barrier.arrived -= 1
             let outcome = BarrierOutcome.withdrawn(
@@ -221,8 +223,8 @@ extension Coordination {
         guard !member.hasLeft else { return }
         var member = member
         let generation = barrier.released
-        (member.hasLeft, member.isTold) = (true, true)
-        if let lease = member.lease { letGo(.member(barrier.name, generation, member.name), of: lease) }
+        (member.hasLeft, member.isNotified) = (true, true)
+        if let lease = member.lease { detachHold(.member(barrier.name, generation, member.name), of: lease) }
         member.lease = nil
         set(member, of: barrier, generation)
         barrier.left += 1
@@ -238,7 +240,7 @@ extension Coordination {
     // MARK: - Removal
 
     /// Removes the members of the last released generation.
-    private mutating func forgetReleased(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
+    private mutating func removeReleased(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
         guard barrier.released > 0 else { return }
         removeMembers(of: barrier, barrier.released, cause)
         (barrier.released, barrier.releasedParties, barrier.left) = (0, 0, 0)
@@ -261,15 +263,15 @@ extension Coordination {
     }
 
     /// Removes all members of all generations; the caller stores the barrier.
-    mutating func end(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
+    mutating func removeAllMembers(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
         removeMembers(of: barrier, barrier.generation, cause)
-        forgetReleased(&barrier, cause)
+        removeReleased(&barrier, cause)
         barrier.arrived = 0
     }
 
     mutating func delete(_ barrier: Barrier) {
         var barrier = barrier
-        end(&barrier, .deleted)
+        removeAllMembers(&barrier, .deleted)
         disarm(barrier.timer)
         remove(RowKey(.barrier, barrier.name))
     }
@@ -283,7 +285,7 @@ extension Coordination {
             let request = found.request
         else { return false }
         disarm(found.timer)
-        forget(request)
+        untrackRequest(request)
         (found.request, found.timer) = (nil, 0)
         if generation == barrier.released {
             set(found, of: barrier, generation)
@@ -325,10 +327,10 @@ extension Coordination {
                 generation == barrier.released
                 ? .left(generation: generation, left: barrier.left, parties: barrier.releasedParties)
                 : .arrived(
-                    generation: generation, arrived: barrier.arrived, parties: barrier.terms.parties)
+                    generation: generation, arrived: barrier.arrived, parties: barrier.settings.parties)
             settle(&found, outcome)
             set(found, of: barrier, generation)
-        case .end(let name):
+        case .expire(let name):
             if let barrier = barrier(name) { delete(barrier) }
         }
     }

@@ -5,9 +5,9 @@ package import Primitives
 // barrier (Hunt et al., "ZooKeeper: wait-free coordination for internet-scale systems", 2010, section 2.4).
 
 /// A barrier's configuration.
-package struct BarrierTerms: Fielded, Equatable {
+package struct BarrierSettings: FieldCodable, Equatable {
     /// The behaviour once all parties have arrived.
-    package enum Generations: UInt8, WordValue {
+    package enum Generations: UInt8, StringEnumValue {
         /// The next generation begins.
         case cyclic = 0
         /// The barrier stays open.
@@ -22,17 +22,17 @@ package struct BarrierTerms: Fielded, Equatable {
     package var isOnce: Bool { generations == .once }
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f(
-            "parties", &parties, .number(1...Int64(Limits.parties)).needed,
+            "parties", &parties, .number(1...Int64(Limits.parties)).required,
             "the number of parties that must arrive")
-        try f("ttl", &timeToLive, .span(1...Limits.queueMilliseconds))
+        try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds))
         try f("generations", &generations)
     }
 }
 
 /// One party's arrival.
-package struct Arrival: Fielded, Equatable {
+package struct Arrival: FieldCodable, Equatable {
     /// The party's name. Repeated arrivals in one generation count once.
     package var member = ""
     /// How long to wait for the others, in milliseconds. The arrival still counts after a timeout.
@@ -47,9 +47,9 @@ package struct Arrival: Fielded, Equatable {
     package var parties = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("member", &member, .name.needed, "the party's unique name")
-        try f("wait", &wait, .span(0...Limits.queueMilliseconds))
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("member", &member, .name.required, "the party's unique name")
+        try f("wait", &wait, .duration(0...Limits.queueMilliseconds))
         try f("lease", &lease, .lease)
         try f("generation", &generation, .number(1...(1 << 53)))
         try f("parties", &parties, .number(1...Int64(Limits.parties)))
@@ -103,24 +103,24 @@ public struct BarrierBreak: Sendable, Equatable {
 }
 
 /// The reason that a barrier command was rejected.
-public enum BarrierRefusal: Sendable, Equatable {
+public enum BarrierRejection: Sendable, Equatable {
     /// There is no barrier with this name.
     case notFound(String)
     /// The barrier is broken and must be reset.
     case broken(BarrierBreak)
     /// The number of parties differs: an arrival specified another number, or an update tried to change it
     /// after parties had arrived.
-    case otherParties(String, parties: Int)
+    case partiesMismatch(String, parties: Int)
     /// The generation is no longer stored, or has not started.
-    case otherGeneration(String, current: UInt64)
+    case generationMismatch(String, current: UInt64)
     /// The member has not arrived.
     case notArrived(String, member: String)
 }
 
 /// The stored state of a barrier.
-package struct Barrier: Fielded, Equatable {
+package struct Barrier: FieldCodable, Equatable {
     package internal(set) var name = ""
-    package internal(set) var terms = BarrierTerms()
+    package internal(set) var settings = BarrierSettings()
     /// The generation that parties currently arrive in. For a one-shot barrier it does not advance on
     /// release.
     package internal(set) var generation: UInt64 = 1
@@ -141,27 +141,27 @@ package struct Barrier: Fielded, Equatable {
 
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
-        try terms.fields(&f)
+        try settings.fields(&f)
         try f.hidden(&generation)
         try f.hidden(&arrived)
         try f.hidden(&released)
         try f.hidden(&releasedParties)
         try f.hidden(&left)
-        var brokenness = Brokenness(broken)
-        try f.hidden(&brokenness)
-        broken = brokenness.cause
+        var storedCause = OptionalBreakCause(broken)
+        try f.hidden(&storedCause)
+        broken = storedCause.cause
         try f.hidden(&createdAt)
         try f.hidden(&timer)
     }
 
     /// Whether this is a one-shot barrier that has been released and stays open.
-    package var isOpen: Bool { terms.isOnce && released == generation }
+    package var isOpen: Bool { settings.isOnce && released == generation }
 }
 
 /// A party in a generation.
-package struct BarrierMember: Fielded, Equatable {
+package struct BarrierMember: FieldCodable, Equatable {
     package internal(set) var name = ""
     /// The log time of the arrival.
     package internal(set) var since = WallTime(milliseconds: 0)
@@ -176,21 +176,21 @@ package struct BarrierMember: Fielded, Equatable {
     /// A sequence number that orders arrivals.
     var order: UInt64 = 0
     /// Whether the member has been notified of the release.
-    var isTold = false
+    var isNotified = false
     /// The waiting request.
     var request: RequestID?
     /// The timer of that wait, or zero if there is none.
     var timer: UInt64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try f.hidden(&since)
         try f.hidden(&index)
         try f.hidden(&lease)
         try f.hidden(&hasLeft)
         try f.hidden(&order)
-        try f.hidden(&isTold)
+        try f.hidden(&isNotified)
         try f.hidden(&request)
         try f.hidden(&timer)
     }
@@ -201,7 +201,7 @@ enum BarrierTimer: Equatable, Sendable {
     /// A member's wait times out.
     case wait(barrier: String, generation: UInt64, member: String)
     /// The barrier's time to live expires.
-    case end(barrier: String)
+    case expire(barrier: String)
 }
 
 extension Limits {

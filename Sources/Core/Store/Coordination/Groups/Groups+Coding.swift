@@ -13,11 +13,11 @@ extension GroupOutcome {
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .configured(let group, let isNew): writer.form(1, group, isNew)
-        case .joined(let assignment, let lease, let isNew): writer.form(2, assignment, lease, isNew)
-        case .synced(let generation, let released): writer.form(3, generation, released)
-        case .left(let worker): writer.form(4, worker)
-        case .deleted(let members): writer.form(5, members)
+        case .configured(let group, let isNew): writer.tagged(1, group, isNew)
+        case .joined(let assignment, let lease, let isNew): writer.tagged(2, assignment, lease, isNew)
+        case .synced(let generation, let released): writer.tagged(3, generation, released)
+        case .left(let worker): writer.tagged(4, worker)
+        case .deleted(let members): writer.tagged(5, members)
         }
     }
 
@@ -35,24 +35,24 @@ extension GroupOutcome {
     }
 }
 
-extension GroupRefusal: Coded {
+extension GroupRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound, .memberNotFound: .notFound
-        case .otherGeneration, .hasMembers, .fenced: .conflict
+        case .generationMismatch, .hasMembers, .fenced: .conflict
         case .tooManyMembers: .full
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let name): writer.form(1, name)
-        case .memberNotFound(let name, let worker): writer.form(2, name, worker)
-        case .otherGeneration(let named, let current): writer.form(3, named, current)
-        case .hasMembers(let name, let count): writer.form(4, name, count)
-        case .tooManyMembers(let count): writer.form(5, count)
-        case .fenced(let name, let worker): writer.form(120, name, worker)
+        case .notFound(let name): writer.tagged(1, name)
+        case .memberNotFound(let name, let worker): writer.tagged(2, name, worker)
+        case .generationMismatch(let named, let current): writer.tagged(3, named, current)
+        case .hasMembers(let name, let count): writer.tagged(4, name, count)
+        case .tooManyMembers(let count): writer.tagged(5, count)
+        case .fenced(let name, let worker): writer.tagged(120, name, worker)
         }
     }
 
@@ -60,7 +60,7 @@ extension GroupRefusal: Coded {
         switch try reader.byte() {
         case 1: self = .notFound(try reader.string())
         case 2: self = .memberNotFound(try reader.string(), worker: try reader.string())
-        case 3: self = .otherGeneration(named: try reader.varint(), current: try reader.varint())
+        case 3: self = .generationMismatch(named: try reader.varint(), current: try reader.varint())
         case 4: self = .hasMembers(try reader.string(), try reader.count())
         case 5: self = .tooManyMembers(try reader.count())
         case 120: self = .fenced(try reader.string(), worker: try reader.string())
@@ -70,8 +70,8 @@ extension GroupRefusal: Coded {
 }
 
 /// All partition assignments of a group. They share one row because they are rebalanced together.
-struct PartitionPlaces: Fielded {
-    var places: [PartitionPlace] = []
+struct PartitionAssignments: FieldCodable {
+    var assignments: [PartitionAssignment] = []
 
-    mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&places) }
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&assignments) }
 }

@@ -6,7 +6,7 @@ package import Primitives
 // or has left.
 
 /// The strategy that assigns partitions to members.
-package enum GroupStrategy: UInt8, WordValue {
+package enum GroupStrategy: UInt8, StringEnumValue {
     /// Rendezvous hashing on member names (Thaler and Ravishankar, 1998). Partitions move only to a joining
     /// member or from a leaving one. The counts are approximately equal.
     case consistentHash = 1
@@ -26,13 +26,13 @@ package enum GroupStrategy: UInt8, WordValue {
 }
 
 /// The stored state of a group. Its members and assignments have their own rows.
-package struct PartitionGroup: Fielded, Equatable {
+package struct PartitionGroup: FieldCodable, Equatable {
     package internal(set) var name = ""
     /// The number of partitions. They are numbered from 0.
     package internal(set) var partitions = Limits.defaultPartitions
     package internal(set) var strategy = GroupStrategy.sticky
     /// The time that a member has to release revoked partitions, in milliseconds.
-    package internal(set) var revocationTime = Limits.defaultRevocationTime
+    package internal(set) var revocationTimeout = Limits.defaultRevocationTimeout
     /// The generation of the latest assignment change, or zero if there has been none.
     package internal(set) var generation: UInt64 = 0
     /// The number of partitions that are moving between members.
@@ -43,11 +43,11 @@ package struct PartitionGroup: Fielded, Equatable {
     /// Whether every partition has reached its assigned member.
     package var isSettled: Bool { moving == 0 }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try f.hidden(&partitions)
         try f.hidden(&strategy)
-        try f.hidden(&revocationTime)
+        try f.hidden(&revocationTimeout)
         try f.hidden(&generation)
         try f.hidden(&moving)
         try f.hidden(&createdAt)
@@ -55,7 +55,7 @@ package struct PartitionGroup: Fielded, Equatable {
 }
 
 /// A member of a group.
-public struct GroupMember: Fielded, Equatable {
+public struct GroupMember: FieldCodable, Equatable {
     package internal(set) var worker = ""
     /// The lease that keeps the membership alive.
     package internal(set) var lease = ""
@@ -71,7 +71,7 @@ public struct GroupMember: Fielded, Equatable {
     /// Whether the member still owns partitions that it must release.
     package var isRevoking: Bool { timer != 0 }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&worker)
         try f.hidden(&lease)
         try f.hidden(&number)
@@ -82,7 +82,7 @@ public struct GroupMember: Fielded, Equatable {
 }
 
 /// The ownership of one partition. Members are identified by number, and zero means none.
-struct PartitionPlace: Fielded, Equatable {
+struct PartitionAssignment: FieldCodable, Equatable {
     /// The current owner.
     var owner: UInt64 = 0
     /// The member that gets the partition once the owner releases it, or zero if it is not moving.
@@ -90,7 +90,7 @@ struct PartitionPlace: Fielded, Equatable {
     /// The fencing token: the generation in which the owner got the partition.
     var token: UInt64 = 0
 
-    mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&owner)
         try f.hidden(&next)
         try f.hidden(&token)
@@ -98,14 +98,14 @@ struct PartitionPlace: Fielded, Equatable {
 }
 
 /// The partitions that a member owns, excluding those being revoked.
-public struct GroupAssignment: Fielded, Equatable {
+public struct GroupAssignment: FieldCodable, Equatable {
     /// A partition with its fencing token.
-    package struct Partition: Fielded, Equatable {
+    package struct Partition: FieldCodable, Equatable {
         package var number = 0
         /// The fencing token. It is greater than those of all previous owners.
         package var token: UInt64 = 0
         package init() {}
-        package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+        package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
             try f.hidden(&number)
             try f.hidden(&token)
         }
@@ -118,7 +118,7 @@ public struct GroupAssignment: Fielded, Equatable {
     package var partitions: [Partition] = []
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&group)
         try f.hidden(&worker)
         try f.hidden(&generation)
@@ -141,13 +141,13 @@ package enum GroupOutcome: ActionResult {
 }
 
 /// The reason that a group command was rejected.
-public enum GroupRefusal: Sendable, Equatable {
+public enum GroupRejection: Sendable, Equatable {
     /// There is no group with this name.
     case notFound(String)
     /// The worker is not, or is no longer, a member.
     case memberNotFound(String, worker: String)
     /// The request named a generation other than the member's current one.
-    case otherGeneration(named: UInt64, current: UInt64)
+    case generationMismatch(named: UInt64, current: UInt64)
     /// The number of partitions cannot change while the group has members.
     case hasMembers(String, Int)
     /// The group has the maximum number of members.
@@ -164,7 +164,7 @@ extension Limits {
     /// The default number of partitions of a group.
     public static let defaultPartitions = 64
     /// The default time that a member has to release revoked partitions, in milliseconds.
-    public static let defaultRevocationTime: Int64 = 30_000
+    public static let defaultRevocationTimeout: Int64 = 30_000
 }
 
 extension RowKey {

@@ -10,34 +10,34 @@ enum JobActions {
 }
 
 /// An action on a job or one of its parts.
-package protocol JobAction: AuthorizedAction where Given == JobOutcome {}
+package protocol JobAction: AuthorizedAction where Output == JobOutcome {}
 
 extension JobOutcome: ActionResult {
     package static let code = ActionCode(13)
     package var outcome: CoordinationOutcome { .job(self) }
-    package var isNew: Bool { if case .begun = self { true } else { false } }
+    package var isNew: Bool { if case .started = self { true } else { false } }
     package var isEmpty: Bool { self == .claimed(nil) }
 }
 
 /// Starts a job.
 package struct BeginJob: JobAction {
-    package static let code = ActionCode(13, 1), needsRoom = true
+    package static let code = ActionCode(13, 1), consumesSpace = true
     package var job = NewJob(.list([]))
     package init() {}
     package init(_ job: NewJob) { self.job = job }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&job) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&job) }
 
-    package var permission: Need { Need(.write, .jobs) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .jobs) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
-        guard state.hasRoom else { throw .coordination(.full) }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
+        guard state.hasCapacity else { throw .coordination(.full) }
         guard state.coordination.jobCounts.running < Limits.runningJobs else {
             throw .job(.tooMany(Limits.runningJobs))
         }
         let time = state.lastTime
         let record = state.coordination.begin(job, at: time)
-        return .begun(record.id, parts: record.count)
+        return .started(record.id, parts: record.count)
     }
 }
 
@@ -48,18 +48,18 @@ package struct ClaimPart: JobAction {
     package init() {}
     package init(_ id: JobID, worker: String) { (self.id, self.worker) = (id, worker) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
-        try f("worker", &worker, .name.needed)
+        try f("worker", &worker, .name.required)
     }
 
-    package var permission: Need { Need(.acquire, .jobs) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .jobs) }
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
-    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> JobOutcome {
         guard var job = state.job(id) else { throw .job(.notFound(id)) }
-        guard job.isRunning else { throw .job(.finished(id, job.standing.name)) }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard job.isRunning else { throw .job(.finished(id, job.status.name)) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         let time = state.lastTime
         return .claimed(state.coordination.claimPart(of: &job, for: worker, id: request, at: time))
     }
@@ -72,17 +72,17 @@ package struct CancelJob: JobAction {
     package init() {}
     package init(_ id: JobID) { self.id = id }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
 
-    package var permission: Need { Need(.write, .jobs) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .jobs) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
         guard var job = state.job(id) else { throw .job(.notFound(id)) }
         let time = state.lastTime
-        switch job.standing {
+        switch job.status {
         case .running: state.coordination.finish(&job, .cancelled, at: time)
         case .cancelled: break
-        case .completed, .failed: throw .job(.finished(id, job.standing.name))
+        case .completed, .failed: throw .job(.finished(id, job.status.name))
         }
         return .cancelled(id)
     }
@@ -100,21 +100,21 @@ package protocol ClaimedPartAction: JobAction {
 }
 
 extension ClaimedPartAction {
-    package var permission: Need { Need(.acquire, .jobs) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .jobs) }
 
-    fileprivate mutating func claimFields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    fileprivate mutating func claimFields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f("part", &number)
         try f("token", &token)
     }
 
     /// Returns the job, the part, and the index of this claim among the part's claims.
-    fileprivate func claim(in state: Keyspace) throws(Refusal) -> (JobRecord, JobPart, Int) {
+    fileprivate func claim(in state: Keyspace) throws(Rejection) -> (JobRecord, JobPart, Int) {
         guard let job = state.job(id) else { throw .job(.notFound(id)) }
         guard number < job.count else { throw .job(.partNotFound(id, part: number, of: job.count)) }
         let part = state.coordination.part(number, of: id) ?? JobPart()
         guard part.result == nil else { throw .job(.partDone(id, part: number)) }
-        guard job.isRunning else { throw .job(.finished(id, job.standing.name)) }
+        guard job.isRunning else { throw .job(.finished(id, job.status.name)) }
         guard let index = part.claims.firstIndex(where: { $0.token == token }) else {
             throw .job(.notHolder(id, part: number, token: token))
         }
@@ -131,13 +131,13 @@ package struct HeartbeatPart: ClaimedPartAction {
         (self.id, number, self.token) = (id, part, token)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
         var (job, part, index) = try claim(in: state)
         let time = state.lastTime
-        let deadline = state.coordination.prolong(index, on: number, &part, of: job, at: time)
-        return .kept(id, part: number, deadline: deadline)
+        let deadline = state.coordination.extendClaim(index, on: number, &part, of: job, at: time)
+        return .extended(id, part: number, deadline: deadline)
     }
 }
 
@@ -151,7 +151,7 @@ package struct CompletePart: ClaimedPartAction {
         (self.id, number, self.token, self.kind, self.result) = (id, part, token, kind, result)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try claimFields(&f)
         try f.hidden(&kind)
         try f("result", &result, .bytes(0...Limits.partResultBytes))
@@ -159,7 +159,7 @@ package struct CompletePart: ClaimedPartAction {
 
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
         // A client retries after a lost response. The first result stays.
         if state.coordination.part(number, of: id)?.result?.token == token, state.job(id) != nil {
             return .done(id, part: number)
@@ -172,11 +172,11 @@ package struct CompletePart: ClaimedPartAction {
             }
         }
         var (job, part, index) = try claim(in: state)
-        guard job.combination.takes(kind, after: job.firstKind) else {
-            throw .job(.unsuited(id, part: number, job.combination, kind))
+        guard job.combination.accepts(kind, after: job.firstKind) else {
+            throw .job(.incompatibleResult(id, part: number, job.combination, kind))
         }
         guard job.byteCount + UInt64(result.count) <= UInt64(Limits.jobBytes) else {
-            throw .job(.tooLong(id, Limits.jobBytes))
+            throw .job(.tooLarge(id, Limits.jobBytes))
         }
         let time = state.lastTime
         state.coordination.complete(index, on: number, &part, of: &job, kind, result, at: time)
@@ -193,21 +193,21 @@ package struct FailPart: ClaimedPartAction {
         (self.id, number, self.token, self.reason, self.isFinal) = (id, part, token, reason, isFinal)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try claimFields(&f)
-        try f("reason", &reason, .bytes(0...Limits.taskNoteBytes))
+        try f("reason", &reason, .bytes(0...Limits.taskReportBytes))
         try f("final", &isFinal)
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
         var (job, part, index) = try claim(in: state)
         let time = state.lastTime
-        state.coordination.endSeat(index, on: number, &part, of: &job, .failed)
+        state.coordination.endClaim(index, on: number, &part, of: &job, .failed)
         if isFinal {
             let failure = JobFailure(part: number, isTimeout: false, reason: reason)
             state.coordination.finish(&job, .failed(failure), at: time)
         } else {
-            state.coordination.giveUp(&job, number, part, isTimeout: false, reason: reason, at: time)
+            state.coordination.failIfExhausted(&job, number, part, isTimeout: false, reason: reason, at: time)
         }
         let left = job.maximumAttempts - min(part.failures, job.maximumAttempts)
         // A job that still runs with no attempts left has another claim on this part, which may succeed.
@@ -224,11 +224,11 @@ package struct ReleasePart: ClaimedPartAction {
         (self.id, number, self.token) = (id, part, token)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> JobOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
         var (job, part, index) = try claim(in: state)
-        state.coordination.endSeat(index, on: number, &part, of: &job, .released)
+        state.coordination.endClaim(index, on: number, &part, of: &job, .released)
         return .released(id, part: number)
     }
 }

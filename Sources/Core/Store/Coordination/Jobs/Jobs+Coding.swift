@@ -2,12 +2,12 @@ package import Primitives
 
 // The binary encodings of job commands, rows and timers. Codes must never be reused.
 
-extension JobID: Coded {
+extension JobID: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self.init(try reader.varint()) }
     package func encode(into writer: inout ByteWriter) { writer.varint(number) }
 }
 
-extension SplitRange: Coded {
+extension SplitRange: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let (lower, upper) = (try reader.signed(), try reader.signed())
         guard let range = Self(from: lower, to: upper, size: try reader.varint()) else { throw .malformed }
@@ -19,10 +19,10 @@ extension SplitRange: Coded {
     }
 }
 
-extension Combination: WordValue {}
-extension ResultKind: WordValue {}
+extension Combination: StringEnumValue {}
+extension ResultKind: StringEnumValue {}
 
-extension NewJob: Coded {
+extension NewJob: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: parts = .range(try SplitRange(reading: &reader))
@@ -50,8 +50,8 @@ extension NewJob: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         switch parts {
-        case .range(let range): writer.form(1, range)
-        case .list(let list): writer.form(2, list)
+        case .range(let range): writer.tagged(1, range)
+        case .list(let list): writer.tagged(2, list)
         }
         writer.byte(combination.rawValue)
         writer.varint(UInt64(quorum))
@@ -63,7 +63,7 @@ extension NewJob: Coded {
 
 // MARK: - Rows
 
-extension JobRecord: Coded {
+extension JobRecord: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try JobID(reading: &reader)
         range = try reader.next()
@@ -74,7 +74,7 @@ extension JobRecord: Coded {
         backupAfter = try reader.signed()
         maximumAttempts = try reader.number32()
         createdAt = WallTime(milliseconds: try reader.signed())
-        standing = try Standing(reading: &reader)
+        status = try Status(reading: &reader)
         finishedAt = try reader.bool() ? WallTime(milliseconds: try reader.signed()) : nil
         done = try reader.number32()
         next = try reader.number32()
@@ -83,7 +83,7 @@ extension JobRecord: Coded {
         firstKind = try reader.next()
         backupTimer = try reader.varint()
         backupMark = try reader.varint()
-        oldToken = try reader.varint()
+        overdueToken = try reader.varint()
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -96,16 +96,16 @@ extension JobRecord: Coded {
         writer.signed(backupAfter)
         writer.varint(UInt64(maximumAttempts))
         writer.signed(createdAt.milliseconds)
-        standing.encode(into: &writer)
+        status.encode(into: &writer)
         writer.optional(finishedAt) { $1.signed($0.milliseconds) }
         for number in [done, next, returned] { writer.varint(UInt64(number)) }
         writer.varint(byteCount)
         writer.optional(firstKind) { $1.byte($0.rawValue) }
-        for number in [backupTimer, backupMark, oldToken] { writer.varint(number) }
+        for number in [backupTimer, backupMark, overdueToken] { writer.varint(number) }
     }
 }
 
-extension JobRecord.Standing: Coded {
+extension JobRecord.Status: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: self = .running
@@ -124,13 +124,13 @@ extension JobRecord.Standing: Coded {
         switch self {
         case .running: writer.byte(1)
         case .completed: writer.byte(2)
-        case .failed(let failure): writer.form(3, failure.part, failure.isTimeout, failure.reason)
+        case .failed(let failure): writer.tagged(3, failure.part, failure.isTimeout, failure.reason)
         case .cancelled: writer.byte(4)
         }
     }
 }
 
-extension JobPart: Coded {
+extension JobPart: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         failures = try reader.number32()
         for _ in 0..<(try reader.count()) {
@@ -161,7 +161,7 @@ extension JobPart: Coded {
 }
 
 /// Counters and timers that cover all jobs.
-struct JobCounts: Coded, Equatable, Sendable {
+struct JobCounts: BinaryCodable, Equatable, Sendable {
     var running: UInt64 = 0
     /// The number of finished jobs that are still stored.
     var finished: UInt64 = 0
@@ -194,7 +194,7 @@ struct JobCounts: Coded, Equatable, Sendable {
 }
 
 /// An entry in the index of finished jobs.
-struct FinishedJob: Coded, Equatable, Sendable {
+struct FinishedJob: BinaryCodable, Equatable, Sendable {
     var job: UInt64
     /// The tick at which the job finished.
     var tick: UInt64
@@ -227,8 +227,8 @@ extension JobTimer {
     /// Writes the timer's code, 100 to 109, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .claim(let number, let part, let token): writer.form(100, number, part, token)
-        case .backup(let number): writer.form(101, number)
+        case .claim(let number, let part, let token): writer.tagged(100, number, part, token)
+        case .backup(let number): writer.tagged(101, number)
         case .tick: writer.byte(102)
         case .drop: writer.byte(103)
         }

@@ -12,9 +12,9 @@ extension Coordination {
         let id = JobID(RowKey(bytes: Array(row.bytes.dropLast(8))).lastNumber)
         let number = UInt32(row.lastNumber)
         guard var job = job(id), var part = part(number, of: id),
-            let place = part.claims.firstIndex(where: { $0.request == request })
+            let claimIndex = part.claims.firstIndex(where: { $0.request == request })
         else { return false }
-        endSeat(place, on: number, &part, of: &job, .withdrawn)
+        endClaim(claimIndex, on: number, &part, of: &job, .withdrawn)
         return true
     }
 }
@@ -22,12 +22,12 @@ extension Coordination {
 extension Outcome {
     /// Whether the command was rejected because the job has finished.
     public var isFinishedJob: Bool {
-        if case .refused(.coordination(.job(.finished))) = self { true } else { false }
+        if case .rejected(.coordination(.job(.finished))) = self { true } else { false }
     }
 }
 
-extension Refusal {
-    static func job(_ refusal: JobRefusal) -> Refusal { .coordination(.job(refusal)) }
+extension Rejection {
+    static func job(_ rejection: JobRejection) -> Rejection { .coordination(.job(rejection)) }
 }
 
 // MARK: - Reads

@@ -2,7 +2,7 @@ package import Primitives
 
 // The binary encoding of job outcomes, which are stored for retried requests.
 
-extension JobOutcome: Coded {
+extension JobOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         func start(_ code: UInt8, _ id: JobID, _ part: UInt32? = nil) {
             writer.byte(code)
@@ -10,9 +10,9 @@ extension JobOutcome: Coded {
             if let part { writer.varint(UInt64(part)) }
         }
         switch self {
-        case .begun(let id, let parts): start(1, id, parts)
-        case .claimed(let part): writer.form(2, part)
-        case .kept(let id, let part, let deadline):
+        case .started(let id, let parts): start(1, id, parts)
+        case .claimed(let part): writer.tagged(2, part)
+        case .extended(let id, let part, let deadline):
             start(3, id, part)
             writer.signed(deadline.milliseconds)
         case .done(let id, let part): start(4, id, part)
@@ -26,10 +26,10 @@ extension JobOutcome: Coded {
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .begun(try JobID(reading: &reader), parts: try reader.number32())
+        case 1: self = .started(try JobID(reading: &reader), parts: try reader.number32())
         case 2: self = .claimed(try reader.next())
         case 3:
-            self = .kept(
+            self = .extended(
                 try JobID(reading: &reader), part: try reader.number32(),
                 deadline: WallTime(milliseconds: try reader.signed()))
         case 4: self = .done(try JobID(reading: &reader), part: try reader.number32())
@@ -44,13 +44,13 @@ extension JobOutcome: Coded {
     }
 }
 
-extension ClaimedPart: Coded {
+extension ClaimedPart: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         job.encode(into: &writer)
         writer.varint(UInt64(part))
         switch work {
-        case .range(let lower, let upper): writer.form(1, lower, upper)
-        case .payload(let payload): writer.form(2, payload)
+        case .range(let lower, let upper): writer.tagged(1, lower, upper)
+        case .payload(let payload): writer.tagged(2, payload)
         }
         writer.varint(token)
         writer.varint(UInt64(failures))
@@ -77,14 +77,14 @@ extension ClaimedPart: Coded {
     }
 }
 
-extension JobRefusal: Coded {
+extension JobRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound, .partNotFound: .notFound
         case .notHolder, .partDone, .finished: .conflict
-        case .unsuited: .invalid
-        case .tooLong, .tooMany: .full
+        case .incompatibleResult: .invalid
+        case .tooLarge, .tooMany: .full
         }
     }
 
@@ -106,14 +106,14 @@ extension JobRefusal: Coded {
         case .finished(let id, let state):
             start(5, id)
             writer.string(state)
-        case .unsuited(let id, let part, let combination, let kind):
+        case .incompatibleResult(let id, let part, let combination, let kind):
             start(6, id, part)
             writer.byte(combination.rawValue)
             writer.byte(kind.rawValue)
-        case .tooLong(let id, let most):
+        case .tooLarge(let id, let maximum):
             start(7, id)
-            writer.varint(UInt64(most))
-        case .tooMany(let count): writer.form(8, count)
+            writer.varint(UInt64(maximum))
+        case .tooMany(let count): writer.tagged(8, count)
         }
     }
 
@@ -129,10 +129,10 @@ extension JobRefusal: Coded {
         case 4: self = .partDone(try JobID(reading: &reader), part: try reader.number32())
         case 5: self = .finished(try JobID(reading: &reader), try reader.string())
         case 6:
-            self = .unsuited(
+            self = .incompatibleResult(
                 try JobID(reading: &reader), part: try reader.number32(),
                 try Combination(reading: &reader), try ResultKind(reading: &reader))
-        case 7: self = .tooLong(try JobID(reading: &reader), try reader.count())
+        case 7: self = .tooLarge(try JobID(reading: &reader), try reader.count())
         case 8: self = .tooMany(try reader.count())
         default: throw .malformed
         }

@@ -74,13 +74,13 @@ extension Coordination {
     private mutating func set(_ job: JobRecord) { set(.job(job.id), job) }
 
     /// Wakes the claims that wait for a part of this job.
-    private mutating func tell(_ id: JobID) { news.append(.changed(.returnedParts(id))) }
+    private mutating func wakeWaiters(_ id: JobID) { notifications.append(.changed(.returnedParts(id))) }
 
-    private mutating func tell(
+    private mutating func recordTransition(
         _ claim: PartClaim, on part: UInt32, of id: JobID, from: PartState, to: PartState, _ cause: PartCause
     ) {
-        news.append(
-            .stepped(
+        notifications.append(
+            .transitioned(
                 .part(id, part: part, worker: claim.worker, token: claim.token, from: from, to: to, cause)))
     }
 
@@ -94,8 +94,8 @@ extension Coordination {
         switch new.parts {
         case .range(let split): range = split
         case .list(let parts):
-            for (place, payload) in parts.enumerated() {
-                set(.payload(UInt32(place), of: id), bytes: payload)
+            for (index, payload) in parts.enumerated() {
+                set(.payload(UInt32(index), of: id), bytes: payload)
                 byteCount += payload.count
             }
         }
@@ -117,12 +117,12 @@ extension Coordination {
     mutating func claimPart(
         of job: inout JobRecord, for worker: String, id request: RequestID, at time: WallTime
     ) -> ClaimedPart? {
-        let place: UInt32
+        let index: UInt32
         if job.next < job.count {
-            place = job.next
+            index = job.next
             job.next += 1
         } else if let returned = first(.returnedParts(job.id))?.key {
-            place = UInt32(returned.lastNumber)
+            index = UInt32(returned.lastNumber)
             remove(returned)
             job.returned -= 1
             if isPlanted(.partStaysOpen) {
@@ -130,31 +130,31 @@ extension Coordination {
                 job.returned += 1
             }
         } else if let straggler = straggler(of: job, for: worker) {
-            place = UInt32(straggler.lastNumber)
+            index = UInt32(straggler.lastNumber)
             remove(straggler)
         } else {
             return nil
         }
-        var part = part(place, of: job.id) ?? JobPart()
+        var part = part(index, of: job.id) ?? JobPart()
         let before = part.state
         let token = nextNumber()
         let timer = arm(
-            .job(.claim(job.id.number, part: place, token: token)), milliseconds: job.timeout)
+            .job(.claim(job.id.number, part: index, token: token)), milliseconds: job.timeout)
         let claim = PartClaim(token: token, worker: worker, timer: timer, request: request)
         part.claims.append(claim)
-        if part.claims.count == 1 { set(.soleClaim(claim, on: place, of: job.id)) }
-        set(.part(place, of: job.id), part)
-        note(request, in: .part(place, of: job.id))
-        tell(
-            claim, on: place, of: job.id, from: before, to: part.state,
+        if part.claims.count == 1 { set(.soleClaim(claim, on: index, of: job.id)) }
+        set(.part(index, of: job.id), part)
+        trackRequest(request, in: .part(index, of: job.id))
+        recordTransition(
+            claim, on: index, of: job.id, from: before, to: part.state,
             before == .open ? .claimed : .backedUp)
-        awaitStragglers(&job)
+        startBackupTimer(&job)
         set(job)
-        let piece = job.range?.piece(place)
+        let piece = job.range?.chunk(index)
         return ClaimedPart(
-            job: job.id, part: place,
+            job: job.id, part: index,
             work: piece.map { .range(from: $0.lower, to: $0.upper) }
-                ?? .payload(bytes(.payload(place, of: job.id)) ?? []),
+                ?? .payload(bytes(.payload(index, of: job.id)) ?? []),
             token: token, failures: part.failures, maximumAttempts: job.maximumAttempts,
             isBackup: part.claims.count > 1,
             deadline: WallTime(milliseconds: time.milliseconds + job.timeout), timeout: job.timeout)
@@ -169,7 +169,7 @@ extension Coordination {
     private func straggler(of job: JobRecord, for worker: String) -> RowKey? {
         var (found, seen): (RowKey?, Int) = (nil, 0)
         forEach(.soleClaims(job.id)) { key, _ in
-            guard key.soleToken <= job.oldToken, seen < Limits.sweepCount else { return false }
+            guard key.soleToken <= job.overdueToken, seen < Limits.sweepCount else { return false }
             seen += 1
             if part(UInt32(key.lastNumber), of: job.id)?.claims.first?.worker != worker { found = key }
             return found == nil
@@ -179,53 +179,53 @@ extension Coordination {
 
     /// Starts the timer that makes recent claims eligible for a backup worker. One timer serves the whole
     /// job: when it expires, all claims made before it started are overdue.
-    private mutating func awaitStragglers(_ job: inout JobRecord) {
+    private mutating func startBackupTimer(_ job: inout JobRecord) {
         guard job.isRunning, job.backupTimer == 0 else { return }
-        let old = RowKey.soleClaims(job.id).followed(by: job.oldToken).followed(by: .max)
-        var hasYoung = false
+        let old = RowKey.soleClaims(job.id).followed(by: job.overdueToken).followed(by: .max)
+        var hasRecent = false
         forEach(.soleClaims(job.id), after: old) { _, _ in
-            hasYoung = true
+            hasRecent = true
             return false
         }
-        guard hasYoung else { return }
+        guard hasRecent else { return }
         job.backupMark = lastNumber
         job.backupTimer = arm(.job(.backup(job.id.number)), milliseconds: job.backupAfter)
     }
 
     /// Restarts a claim's timeout and returns the new deadline.
-    mutating func prolong(
-        _ place: Int, on number: UInt32, _ part: inout JobPart, of job: JobRecord, at time: WallTime
+    mutating func extendClaim(
+        _ index: Int, on number: UInt32, _ part: inout JobPart, of job: JobRecord, at time: WallTime
     ) -> WallTime {
-        disarm(part.claims[place].timer)
-        part.claims[place].timer = arm(
-            .job(.claim(job.id.number, part: number, token: part.claims[place].token)),
+        disarm(part.claims[index].timer)
+        part.claims[index].timer = arm(
+            .job(.claim(job.id.number, part: number, token: part.claims[index].token)),
             milliseconds: job.timeout)
         set(.part(number, of: job.id), part)
         return WallTime(milliseconds: time.milliseconds + job.timeout)
     }
 
     /// Ends a claim without a result. The part is requeued unless it has another claim.
-    mutating func endSeat(
-        _ place: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ cause: PartCause
+    mutating func endClaim(
+        _ index: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ cause: PartCause
     ) {
         let before = part.state
-        let claim = part.claims.remove(at: place)
+        let claim = part.claims.remove(at: index)
         disarm(claim.timer)
-        forget(claim.request)
+        untrackRequest(claim.request)
         remove(.soleClaim(claim, on: number, of: job.id))
         if cause == .failed || cause == .timedOut { part.failures += 1 }
         set(.part(number, of: job.id), part)
-        tell(claim, on: number, of: job.id, from: before, to: part.state, cause)
+        recordTransition(claim, on: number, of: job.id, from: before, to: part.state, cause)
         // Parts of a finished job are not requeued.
         guard job.isRunning else { return }
         if let other = part.claims.first {
             set(.soleClaim(other, on: number, of: job.id))
-            if other.token <= job.oldToken { tell(job.id) }
-            awaitStragglers(&job)
+            if other.token <= job.overdueToken { wakeWaiters(job.id) }
+            startBackupTimer(&job)
         } else {
             set(.returnedParts(job.id).followed(by: UInt64(number)))
             job.returned += 1
-            tell(job.id)
+            wakeWaiters(job.id)
         }
         set(job)
     }
@@ -234,13 +234,13 @@ extension Coordination {
 
     /// Records a part's result. Other claimants find out with their next request.
     mutating func complete(
-        _ place: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ kind: ResultKind,
+        _ index: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ kind: ResultKind,
         _ result: [UInt8], at time: WallTime
     ) {
-        let (claim, before) = (part.claims[place], part.state)
+        let (claim, before) = (part.claims[index], part.state)
         for claim in part.claims {
             disarm(claim.timer)
-            forget(claim.request)
+            untrackRequest(claim.request)
             remove(.soleClaim(claim, on: number, of: job.id))
         }
         part.claims = []
@@ -253,17 +253,17 @@ extension Coordination {
         job.byteCount += UInt64(result.count)
         job.firstKind = job.firstKind ?? kind
         job.done += 1
-        tell(claim, on: number, of: job.id, from: before, to: .done, .completed)
+        recordTransition(claim, on: number, of: job.id, from: before, to: .done, .completed)
         if job.done >= job.quorum { finish(&job, .completed, at: time) } else { set(job) }
     }
 
     /// Finishes a job. Remaining claims time out without effect.
-    mutating func finish(_ job: inout JobRecord, _ standing: JobRecord.Standing, at time: WallTime) {
+    mutating func finish(_ job: inout JobRecord, _ status: JobRecord.Status, at time: WallTime) {
         disarm(job.backupTimer)
         job.backupTimer = 0
-        job.standing = standing
+        job.status = status
         job.finishedAt = time
-        if budget.isSet, case .failed(let failure) = standing {
+        if budget.isSet, case .failed(let failure) = status {
             job.byteCount += UInt64(failure.reason.count)
         }
         set(job)
@@ -274,9 +274,9 @@ extension Coordination {
         if counts.tickTimer == 0 { counts.tickTimer = armJobTick() }
         set(counts)
         set(RowKey(.finishedJob, nextNumber()), FinishedJob(job: job.id.number, tick: counts.tick))
-        news.append(.changed(.job(job.id)))
-        tell(job.id)
-        forgetJobs()
+        notifications.append(.changed(.job(job.id)))
+        wakeWaiters(job.id)
+        pruneFinishedJobs()
     }
 
     // MARK: - Retention
@@ -287,9 +287,9 @@ extension Coordination {
 
     /// Removes finished jobs that exceed the count, size or age limit. Each call removes a bounded number of
     /// rows: first the job's own, then those of its parts.
-    mutating func forgetJobs() {
-        var left = Limits.sweepCount
-        while left > 0 {
+    mutating func pruneFinishedJobs() {
+        var remaining = Limits.sweepCount
+        while remaining > 0 {
             guard let oldest = first(RowKey(.finishedJob)) else { return stopJobTicks() }
             let finished: FinishedJob = Self.decode(oldest.value)
             let id = JobID(finished.job)
@@ -305,13 +305,13 @@ extension Coordination {
                 counts.finished -= 1
                 counts.finishedBytes -= job.byteCount
                 set(counts)
-                news.append(.changed(.job(id)))
-                left -= 1
+                notifications.append(.changed(.job(id)))
+                remaining -= 1
             }
-            removeParts(of: id, &left)
-            if left > 0 {
+            removeParts(of: id, &remaining)
+            if remaining > 0 {
                 remove(oldest.key)
-                left -= 1
+                remaining -= 1
             }
         }
         var counts = jobCounts
@@ -320,19 +320,19 @@ extension Coordination {
         set(counts)
     }
 
-    private mutating func removeParts(of id: JobID, _ left: inout Int) {
-        for key in keys(RowKey(.jobPart, id.number), limit: left) {
+    private mutating func removeParts(of id: JobID, _ remaining: inout Int) {
+        for key in keys(RowKey(.jobPart, id.number), limit: remaining) {
             for claim in value(key, as: JobPart.self)?.claims ?? [] {
                 disarm(claim.timer)
-                forget(claim.request)
+                untrackRequest(claim.request)
             }
             remove(key)
-            left -= 1
+            remaining -= 1
         }
         for kind: RowKind in [.partPayload, .returnedPart, .soleClaim] {
-            for key in keys(RowKey(kind, id.number), limit: left) {
+            for key in keys(RowKey(kind, id.number), limit: remaining) {
                 remove(key)
-                left -= 1
+                remaining -= 1
             }
         }
     }
@@ -349,36 +349,36 @@ extension Coordination {
     /// Handles an expired timer, which has already been removed.
     mutating func fire(_ timer: JobTimer, at time: WallTime) {
         switch timer {
-        case .claim(let number, let place, let token):
+        case .claim(let number, let index, let token):
             let id = JobID(number)
-            guard var job = job(id), var part = part(place, of: id),
+            guard var job = job(id), var part = part(index, of: id),
                 let claim = part.claims.firstIndex(where: { $0.token == token })
             else { return }
-            endSeat(claim, on: place, &part, of: &job, .timedOut)
-            giveUp(&job, place, part, isTimeout: true, reason: [], at: time)
+            endClaim(claim, on: index, &part, of: &job, .timedOut)
+            failIfExhausted(&job, index, part, isTimeout: true, reason: [], at: time)
         case .backup(let number):
             guard var job = job(JobID(number)) else { return }
             job.backupTimer = 0
-            job.oldToken = job.backupMark
-            awaitStragglers(&job)
+            job.overdueToken = job.backupMark
+            startBackupTimer(&job)
             set(job)
-            tell(job.id)
+            wakeWaiters(job.id)
         case .tick:
             var counts = jobCounts
             counts.tick += 1
             counts.tickTimer = armJobTick()
             set(counts)
-            forgetJobs()
+            pruneFinishedJobs()
         case .drop:
             var counts = jobCounts
             counts.dropTimer = 0
             set(counts)
-            forgetJobs()
+            pruneFinishedJobs()
         }
     }
 
     /// Fails the job if the part has used all its attempts and no other worker is still trying.
-    mutating func giveUp(
+    mutating func failIfExhausted(
         _ job: inout JobRecord, _ number: UInt32, _ part: JobPart, isTimeout: Bool, reason: [UInt8],
         at time: WallTime
     ) {

@@ -50,8 +50,8 @@ public struct SplitRange: Sendable, Equatable {
     private var length: UInt64 { UInt64(bitPattern: upper &- lower) }
 
     /// Returns the half-open bounds of the chunk at `index`, which must exist.
-    public func piece(_ place: UInt32) -> (lower: Int64, upper: Int64) {
-        let start = UInt64(place) * size
+    public func chunk(_ index: UInt32) -> (lower: Int64, upper: Int64) {
+        let start = UInt64(index) * size
         return (
             lower &+ Int64(bitPattern: start), lower &+ Int64(bitPattern: start + min(size, length - start))
         )
@@ -87,7 +87,7 @@ public enum Combination: UInt8, Sendable, CaseIterable {
     }
 
     /// Returns whether a result of this kind can be combined with earlier results of kind `first`.
-    func takes(_ kind: ResultKind, after first: ResultKind?) -> Bool {
+    func accepts(_ kind: ResultKind, after first: ResultKind?) -> Bool {
         switch self {
         case .sum, .min, .max: kind == .number
         case .merge: kind == .object
@@ -163,7 +163,7 @@ public struct JobFailure: Sendable, Equatable {
 /// The stored state of a job. Its parts and their results have their own rows.
 public struct JobRecord: Sendable, Equatable {
     /// The status of a job.
-    public enum Standing: Sendable, Equatable {
+    public enum Status: Sendable, Equatable {
         /// The job still needs results.
         case running
         /// The required number of parts completed.
@@ -202,7 +202,7 @@ public struct JobRecord: Sendable, Equatable {
     /// The log time at which the job started.
     public let createdAt: WallTime
     /// The job's status.
-    public internal(set) var standing = Standing.running
+    public internal(set) var status = Status.running
     /// The log time at which the job finished.
     public internal(set) var finishedAt: WallTime?
     /// The number of completed parts.
@@ -221,24 +221,24 @@ public struct JobRecord: Sendable, Equatable {
     /// When that timer expires, all claims with tokens up to this one become overdue.
     var backupMark: UInt64 = 0
     /// All claims with tokens up to this one are overdue and eligible for a backup worker.
-    var oldToken: UInt64 = 0
+    var overdueToken: UInt64 = 0
 
     /// The number of parts that can be claimed.
     public var open: UInt32 { count - next + returned }
     /// The number of parts that are currently claimed.
     public var claimed: UInt32 { next - returned - done }
     /// Whether the job still needs results.
-    public var isRunning: Bool { standing == .running }
+    public var isRunning: Bool { status == .running }
 }
 
 /// The result of a job command.
 public enum JobOutcome: Sendable, Equatable {
     /// The job was started.
-    case begun(JobID, parts: UInt32)
+    case started(JobID, parts: UInt32)
     /// The claimed part, or nil if no part is open or overdue.
     case claimed(ClaimedPart?)
     /// The claim was extended until `deadline`, in log time.
-    case kept(JobID, part: UInt32, deadline: WallTime)
+    case extended(JobID, part: UInt32, deadline: WallTime)
     /// The part was completed with the caller's result.
     case done(JobID, part: UInt32)
     /// The attempt failed. If `attemptsLeft` is zero, the job has failed.
@@ -279,7 +279,7 @@ public struct ClaimedPart: Sendable, Equatable {
 }
 
 /// The reason that a job command was rejected.
-public enum JobRefusal: Sendable, Equatable {
+public enum JobRejection: Sendable, Equatable {
     /// The job does not exist, or is no longer retained.
     case notFound(JobID)
     /// The job has no such part.
@@ -291,9 +291,9 @@ public enum JobRefusal: Sendable, Equatable {
     /// The job is completed, failed or cancelled.
     case finished(JobID, String)
     /// The job's combination does not accept this type of result.
-    case unsuited(JobID, part: UInt32, Combination, ResultKind)
+    case incompatibleResult(JobID, part: UInt32, Combination, ResultKind)
     /// The job would exceed its size limit.
-    case tooLong(JobID, Int)
+    case tooLarge(JobID, Int)
     /// The maximum number of jobs is already running.
     case tooMany(Int)
 }

@@ -7,7 +7,7 @@ enum LeaseActions {
 }
 
 /// An action on a lease.
-package protocol LeaseAction: AuthorizedAction where Given == LeaseOutcome {}
+package protocol LeaseAction: AuthorizedAction where Output == LeaseOutcome {}
 
 extension LeaseOutcome: ActionResult {
     package static let code = ActionCode(2)
@@ -16,35 +16,40 @@ extension LeaseOutcome: ActionResult {
 
 /// Creates a lease.
 package struct GrantLease: LeaseAction {
-    package static let code = ActionCode(2, 1), needsRoom = true
-    package var terms = LeaseTerms(timeToLive: 0)
+    package static let code = ActionCode(2, 1), consumesSpace = true
+    package var terms = LeaseSettings(timeToLive: 0)
     package init() {}
-    package init(_ terms: LeaseTerms) { self.terms = terms }
+    package init(_ terms: LeaseSettings) { self.terms = terms }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&terms) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&terms) }
 
-    package var permission: Need {
-        Need(.acquire, .leases, terms.id.map { .name($0) } ?? .all(.prefix(Lease.generatedPrefix)))
+    package var permission: RequiredPermission {
+        RequiredPermission(
+            .acquire, .leases, terms.id.map { .name($0) } ?? .all(.prefix(Lease.generatedPrefix)))
     }
 
-    package func needs(in _: Keyspace, by judge: Judge) -> [Need]? { [permission(for: judge)] }
+    package func requiredPermissions(in _: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        [permission(for: authorizer)]
+    }
 
     /// Permission to acquire a lock or the like includes a lease with a generated id, unless that is denied.
-    func permission(for judge: Judge) -> Need {
-        guard terms.id == nil, judge.knowsOwners, !judge.allows(permission),
-            judge.permissions?.denies(permission.right, permission.kind, Lease.generatedPrefix) == false
+    func permission(for authorizer: Authorizer) -> RequiredPermission {
+        guard terms.id == nil, authorizer.checksOwners, !authorizer.allows(permission),
+            authorizer.permissions?.denies(permission.permission, permission.kind, Lease.generatedPrefix)
+                == false
         else { return permission }
-        return ThingKind.leased.lazy.map { Need(.acquire, $0, .some) }.first(where: judge.allows)
+        return ResourceKind.leased.lazy.map { RequiredPermission(.acquire, $0, .some) }.first(
+            where: authorizer.allows)
             ?? permission
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> LeaseOutcome {
-        if let id = terms.id, state.coordination.has(RowKey(.lease, id)) {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LeaseOutcome {
+        if let id = terms.id, state.coordination.contains(RowKey(.lease, id)) {
             throw .coordination(.leaseExists(id))
         }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         let lease = state.grantLease(terms, isPrivate: false)
-        let user = state.sender?.who.user
+        let user = state.sender?.principal.user
         state.coordination.setOwner(user, ofLease: lease.id)
         return .granted(lease)
     }
@@ -59,27 +64,27 @@ package struct RenewLease: LeaseAction {
     package init() {}
     package init(id: String, timeToLive: Int64?) { (self.id, self.timeToLive) = (id, timeToLive) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
         // The log encodes nil as zero.
         var milliseconds = timeToLive ?? 0
-        try f("ttl", &milliseconds, .span(0...Int64.max))
+        try f("ttl", &milliseconds, .duration(0...Int64.max))
         timeToLive = milliseconds == 0 ? nil : milliseconds
     }
 
-    package var permission: Need { Need(.acquire, .leases, id) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .leases, id) }
 
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         // A shorter time to live can end the lease early, so it needs the permissions to revoke it.
-        if let timeToLive, timeToLive < state.lease(id)?.terms.timeToLive ?? 0 {
-            return RevokeLease(id: id).needs(in: state, by: judge)
+        if let timeToLive, timeToLive < state.lease(id)?.settings.timeToLive ?? 0 {
+            return RevokeLease(id: id).requiredPermissions(in: state, by: authorizer)
         }
-        return state.needs(to: permission.right, lease: id, by: judge)
+        return state.requiredPermissions(to: permission.permission, lease: id, by: authorizer)
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> LeaseOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LeaseOutcome {
         if isPlanted(.renewalRevives), state.lease(id) == nil {
-            let terms = LeaseTerms(id: id, timeToLive: timeToLive ?? 1_000)
+            let terms = LeaseSettings(id: id, timeToLive: timeToLive ?? 1_000)
             return .renewed(state.grantLease(terms, isPrivate: false))
         }
         guard let lease = state.renewLease(id, timeToLive: timeToLive) else {
@@ -96,16 +101,16 @@ package struct RevokeLease: LeaseAction {
     package init() {}
     package init(id: String) { self.id = id }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 
-    package var permission: Need { Need(.acquire, .leases, id) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .leases, id) }
 
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
-        state.needs(to: permission.right, lease: id, by: judge)
-            + state.missingPermissions(toEndContentsOf: id, by: judge)
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        state.requiredPermissions(to: permission.permission, lease: id, by: authorizer)
+            + state.missingPermissions(toEndContentsOf: id, by: authorizer)
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> LeaseOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LeaseOutcome {
         guard state.lease(id) != nil else { throw .coordination(.leaseNotFound(id)) }
         let ended = state.endLeases([id])
         return .revoked(keys: ended.keys, holds: ended.holds, revision: state.revision)

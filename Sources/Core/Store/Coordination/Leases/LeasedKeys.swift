@@ -6,7 +6,7 @@ import Primitives
 extension Limits {
     /// A range deletion with more leased keys than this leaves their index rows to a sweep. The replicated
     /// state depends on this value.
-    static let detachedAtOnce = 1_024
+    static let maxEagerDetachCount = 1_024
 }
 
 extension Keyspace {
@@ -16,7 +16,7 @@ extension Keyspace {
         forEachKey(ofLease: id) { row in
             guard keys.count < limit else { return false }
             let key = row.key
-            if shows(key) { keys.append(key) }
+            if isReadable(key) { keys.append(key) }
             return true
         }
         return keys
@@ -33,7 +33,8 @@ extension Keyspace {
         var cursor = unsafe SortedMap<ByKey>.Cursor(current)
         coordination.forEachRecord(RowKey(.leasedKey, id)) { row in
             let (id, key) = unsafe Self.parts(ofRow: row.key)
-            guard let version = unsafe cursor.find(Place(key)), unsafe Self.isLeased(version, by: id) else {
+            guard let version = unsafe cursor.find(SearchKey(key)), unsafe Self.isLeased(version, by: id)
+            else {
                 return true
             }
             return unsafe body(version)
@@ -41,7 +42,7 @@ extension Keyspace {
     }
 
     private static func isLeased(_ version: Unmanaged<Record>?, by id: UnsafeRawBufferPointer) -> Bool {
-        unsafe version?._withUnsafeGuaranteedRef { unsafe Place.compare($0.lease, id) == 0 } ?? false
+        unsafe version?._withUnsafeGuaranteedRef { unsafe SearchKey.compare($0.lease, id) == 0 } ?? false
     }
 
     private static func parts(
@@ -64,7 +65,7 @@ extension Keyspace {
 
     /// Detaches the keys of a range deletion. `leased` is the number of them that had a lease.
     mutating func detach(_ deleted: [DeletedRecords], leased: Int) {
-        guard leased <= Limits.detachedAtOnce || agreedLevel < .sweptLeases else {
+        guard leased <= Limits.maxEagerDetachCount || agreedLevel < .sweptLeases else {
             _ = coordination.arm(.sweep(after: RowKey(.leasedKey)), milliseconds: 1)
             return
         }
@@ -83,7 +84,7 @@ extension Keyspace {
         for row in rows {
             unsafe row.bytes.withUnsafeBytes { row in
                 let (id, key) = unsafe Self.parts(ofRow: row)
-                if unsafe !Self.isLeased(current.find(Place(key)), by: id) {
+                if unsafe !Self.isLeased(current.find(SearchKey(key)), by: id) {
                     unsafe detach(key, fromLease: id)
                 }
             }
@@ -96,38 +97,40 @@ extension Keyspace {
     // MARK: Ending leases
 
     /// The current version, unretained, of a key whose lease has ended.
-    @unsafe private struct Ending {
+    @unsafe private struct ExpiringKey {
         let version: Unmanaged<Record>
-        let end: LeaseTerms.End
+        let end: LeaseSettings.EndAction
 
-        var place: Place { unsafe SortedMap<ByKey>.place(version.toOpaque()) }
+        var searchKey: SearchKey { unsafe SortedMap<ByKey>.searchKey(version.toOpaque()) }
     }
 
     /// Deletes or detaches the keys of ended leases, at one revision and in key order. Returns the number of
     /// keys.
     mutating func endKeys(of leases: [Lease]) -> Int {
-        var endings: [Ending] = unsafe []
+        var expiring: [ExpiringKey] = unsafe []
         var rows: [DeletedRecords] = []
         for lease in leases {
             unsafe forEachVersion(ofLease: lease.id) {
-                unsafe endings.append(Ending(version: $0, end: lease.terms.end))
+                unsafe expiring.append(ExpiringKey(version: $0, end: lease.settings.end))
                 return true
             }
             rows += coordination.removeAll(RowKey(.leasedKey, lease.id))
         }
-        let count = unsafe endings.count
+        let count = unsafe expiring.count
         guard count > 0 else { return 0 }
         revision = revision.next
-        if leases.count > 1 { unsafe endings.sort { unsafe Place.compare($0.place, $1.place) < 0 } }
-        var rest = unsafe endings[...]
+        if leases.count > 1 {
+            unsafe expiring.sort { unsafe SearchKey.compare($0.searchKey, $1.searchKey) < 0 }
+        }
+        var rest = unsafe expiring[...]
         while let end = unsafe rest.first?.end {
-            let part = unsafe rest.prefix(max(limits.deletionsAtOnce, 1)).prefix { unsafe $0.end == end }
-            let versions = unsafe part.map { unsafe $0.version }
+            let batch = unsafe rest.prefix(max(limits.deletionBatchSize, 1)).prefix { unsafe $0.end == end }
+            let versions = unsafe batch.map { unsafe $0.version }
             switch end {
             case .delete: unsafe delete(versions, of: count)
             case .release: unsafe release(versions, of: count)
             }
-            unsafe rest.removeFirst(part.count)
+            unsafe rest.removeFirst(batch.count)
         }
         backlog.freeLater(rows)
         return count
@@ -138,7 +141,7 @@ extension Keyspace {
         unsafe current.removeAll(versions)
         let records = unsafe DeletedRecords(versions, endedWithLeases: true)
         records.forEach { retire($0, causeCount: $0.leaseCount) }
-        remember(deleted: [records], count: count)
+        recordChange(deleted: [records], count: count)
     }
 
     /// Rewrites, without a lease, one batch of the `count` keys whose leases ended together.
@@ -149,10 +152,10 @@ extension Keyspace {
             let record = unsafe Record.make(
                 key: old.key, value: old.value, createRevision: old.createRevision, modRevision: revision,
                 version: old.version + 1, type: old.type)
-            unsafe current.put(record, at: current.spot(at: Place(old.key)))
+            unsafe current.put(record, at: current.position(at: SearchKey(old.key)))
             unsafe successors.append(Row(record))
-            keep(old)
+            countAsHistory(old)
         }
-        remember(rewritten: records, as: successors, count: count)
+        recordChange(rewritten: records, as: successors, count: count)
     }
 }

@@ -4,11 +4,11 @@ import Primitives
 
 extension Keyspace {
     /// Returns the reason that a key cannot be attached to this lease, or nil if it can.
-    func refusal(of choice: LeaseChoice) -> StepRefusal? {
+    func rejection(of choice: LeaseChoice) -> StepRejection? {
         switch choice {
         case .existing(let id) where lease(id) == nil: .leaseNotFound(id)
-        case .existing, .own: hasRoom ? nil : .full
-        case .kept: nil
+        case .existing, .dedicated: hasCapacity ? nil : .full
+        case .current: nil
         }
     }
 
@@ -17,26 +17,27 @@ extension Keyspace {
     mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> String? {
         switch choice {
         case .existing(let id): id
-        case .kept: unsafe current.find(Place(key)).flatMap { unsafe Row($0).lease }
-        case .own(let milliseconds): grantLease(LeaseTerms(timeToLive: milliseconds), isPrivate: true).id
+        case .current: unsafe current.find(SearchKey(key)).flatMap { unsafe Row($0).lease }
+        case .dedicated(let milliseconds):
+            grantLease(LeaseSettings(timeToLive: milliseconds), isPrivate: true).id
         }
     }
 
     /// Returns the steps with their lease choices resolved to ids. Dedicated leases are created in step
     /// order. All keys are attached up front, so that a lease does not end when one step removes its last key
     /// before another step attaches a new one.
-    mutating func settleLeases(of steps: [Transaction.Step]) -> [Transaction.Step] {
-        var settled = steps
-        for (place, step) in steps.enumerated() {
+    mutating func resolveLeases(of steps: [Transaction.Step]) -> [Transaction.Step] {
+        var resolved = steps
+        for (index, step) in steps.enumerated() {
             guard case .leasedPut(let key, let value, let returnPrevious, let choice) = step else { continue }
             guard let id = unsafe key.withUnsafeBytes({ unsafe leaseID(choice, for: $0) }) else {
-                settled[place] = .put(key: key, value: value, returnPrevious: returnPrevious)
+                resolved[index] = .put(key: key, value: value, returnPrevious: returnPrevious)
                 continue
             }
             coordination.set(RowKey(.leasedKey, id, key))
-            settled[place] = .leasedPut(
+            resolved[index] = .leasedPut(
                 key: key, value: value, returnPrevious: returnPrevious, lease: .existing(id))
         }
-        return settled
+        return resolved
     }
 }

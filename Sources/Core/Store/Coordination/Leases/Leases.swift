@@ -5,9 +5,9 @@ public import Primitives
 // at one revision.
 
 /// The parameters of a lease.
-public struct LeaseTerms: Sendable, Equatable {
+public struct LeaseSettings: Sendable, Equatable {
     /// The action taken on a lease's keys when the lease expires or is revoked.
-    public enum End: UInt8, Sendable {
+    public enum EndAction: UInt8, Sendable {
         /// The keys are deleted.
         case delete = 1
         /// The keys are kept and detached from the lease.
@@ -19,7 +19,7 @@ public struct LeaseTerms: Sendable, Equatable {
     /// How long the lease lasts without renewal, in milliseconds.
     public var timeToLive: Int64
     /// The action taken on the keys when the lease ends.
-    public var end: End
+    public var end: EndAction
     /// After the lease expires, its locks cannot be acquired for this many milliseconds.
     public var lockDelay: Int64
     /// A label chosen by the client.
@@ -28,7 +28,8 @@ public struct LeaseTerms: Sendable, Equatable {
     public var meta: String
 
     package init(
-        id: String? = nil, timeToLive: Int64, end: End = .delete, lockDelay: Int64 = 0, name: String = "",
+        id: String? = nil, timeToLive: Int64, end: EndAction = .delete, lockDelay: Int64 = 0,
+        name: String = "",
         meta: String = ""
     ) {
         self.id = id
@@ -45,7 +46,7 @@ public struct Lease: Sendable, Equatable {
     /// The lease's id.
     public internal(set) var id: String
     /// The lease's parameters. The time to live is that of the last renewal.
-    public internal(set) var terms: LeaseTerms
+    public internal(set) var settings: LeaseSettings
     /// The number of the lease's timer. It changes with each renewal.
     public internal(set) var timer: UInt64
     /// The store's revision when the lease was granted.
@@ -66,10 +67,10 @@ public enum LeaseOutcome: Sendable, Equatable {
     case revoked(keys: Int, holds: Int, revision: Revision)
 }
 
-extension Lease: Coded {
+extension Lease: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try reader.string()
-        terms = try LeaseTerms(reading: &reader)
+        settings = try LeaseSettings(reading: &reader)
         timer = try reader.varint()
         grantedRevision = try reader.counter()
         grantedAt = WallTime(milliseconds: try reader.signed())
@@ -77,7 +78,7 @@ extension Lease: Coded {
     }
 
     package func encode(into writer: inout ByteWriter) {
-        writer.values(id, terms, timer, grantedRevision, grantedAt.milliseconds, isPrivate)
+        writer.values(id, settings, timer, grantedRevision, grantedAt.milliseconds, isPrivate)
     }
 }
 
@@ -85,7 +86,7 @@ extension Lease: Coded {
 
 extension Keyspace {
     /// Whether the coordination state is below its row and size limits.
-    var hasRoom: Bool {
+    var hasCapacity: Bool {
         coordination.count < Limits.coordinationRows && coordination.byteCount < Limits.coordinationBytes
     }
 
@@ -94,7 +95,7 @@ extension Keyspace {
 
     /// Returns leases in id order, starting after `cursor`.
     public func leases(after cursor: String? = nil, limit: Int) -> [Lease] {
-        coordination.things(.lease, after: cursor, limit: limit)
+        coordination.resources(.lease, after: cursor, limit: limit)
     }
 
     /// Returns the row keys of the holds attached to a lease.
@@ -106,19 +107,20 @@ extension Keyspace {
     }
 
     /// Creates a lease. The caller has checked that its id is unused.
-    mutating func grantLease(_ terms: LeaseTerms, isPrivate: Bool) -> Lease {
-        var id = terms.id
+    mutating func grantLease(_ settings: LeaseSettings, isPrivate: Bool) -> Lease {
+        var id = settings.id
         while id == nil {
             // A client may have chosen an id that looks like a generated one.
-            let made = "l-" + String(coordination.nextNumber(), radix: 36)
-            if !coordination.has(RowKey(.lease, made)) { id = made }
+            let generated = "l-" + String(coordination.nextNumber(), radix: 36)
+            if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
         let name = id ?? ""
         let lease = Lease(
-            id: name, terms: terms, timer: coordination.arm(.lease(name), milliseconds: terms.timeToLive),
+            id: name, settings: settings,
+            timer: coordination.arm(.lease(name), milliseconds: settings.timeToLive),
             grantedRevision: revision, grantedAt: lastTime, isPrivate: isPrivate)
         coordination.set(RowKey(.lease, name), lease)
-        coordination.news.append(.stepped(.lease(name, .granted)))
+        coordination.notifications.append(.transitioned(.lease(name, .granted)))
         return lease
     }
 
@@ -127,12 +129,12 @@ extension Keyspace {
         guard var lease = lease(id) else { return nil }
         if isPlanted(.renewalKeepsTimer) { lease.timer = 0 }
         coordination.disarm(lease.timer)
-        if let timeToLive, timeToLive != lease.terms.timeToLive {
-            lease.terms.timeToLive = timeToLive
+        if let timeToLive, timeToLive != lease.settings.timeToLive {
+            lease.settings.timeToLive = timeToLive
             // Notify any keep-alive connection that the time to live has changed.
-            coordination.news.append(.changed(RowKey(.lease, id)))
+            coordination.notifications.append(.changed(RowKey(.lease, id)))
         }
-        lease.timer = coordination.arm(.lease(id), milliseconds: lease.terms.timeToLive)
+        lease.timer = coordination.arm(.lease(id), milliseconds: lease.settings.timeToLive)
         coordination.set(RowKey(.lease, id), lease)
         return lease
     }
@@ -145,14 +147,14 @@ extension Keyspace {
             guard let lease = lease(id) else { continue }
             coordination.disarm(lease.timer)
             coordination.removeLease(id)
-            coordination.news.append(.changed(RowKey(.lease, id)))
-            coordination.news.append(.stepped(.lease(id, haveExpired ? .expired : .revoked)))
+            coordination.notifications.append(.changed(RowKey(.lease, id)))
+            coordination.notifications.append(.transitioned(.lease(id, haveExpired ? .expired : .revoked)))
             ended.append(lease)
             if isPlanted(.expiryLeavesKeys), haveExpired { ended.removeLast() }
             for hold in holds(ofLease: id) {
                 coordination.remove(RowKey(.leasedHold, id, hold.bytes))
                 coordination.endHold(
-                    hold, delay: haveExpired ? lease.terms.lockDelay : 0, at: lastTime)
+                    hold, delay: haveExpired ? lease.settings.lockDelay : 0, at: lastTime)
                 holdCount += 1
             }
         }
@@ -166,26 +168,26 @@ extension Keyspace {
         else { return }
         coordination.disarm(lease.timer)
         coordination.removeLease(id)
-        coordination.news.append(.changed(RowKey(.lease, id)))
-        coordination.news.append(.stepped(.lease(id, .unused)))
+        coordination.notifications.append(.changed(RowKey(.lease, id)))
+        coordination.notifications.append(.transitioned(.lease(id, .unused)))
     }
 }
 
 extension Coordination {
     /// Attaches a hold to a lease, which must exist.
-    mutating func hold(_ row: RowKey, under id: String) { set(RowKey(.leasedHold, id, row.bytes)) }
+    mutating func attachHold(_ row: RowKey, under id: String) { set(RowKey(.leasedHold, id, row.bytes)) }
 
     /// Detaches a released hold from its lease.
-    mutating func letGo(_ row: RowKey, of id: String) { remove(RowKey(.leasedHold, id, row.bytes)) }
+    mutating func detachHold(_ row: RowKey, of id: String) { remove(RowKey(.leasedHold, id, row.bytes)) }
 
     /// Ends a hold because its lease has ended. The hold's row still exists.
     mutating func endHold(_ row: RowKey, delay: Int64, at time: WallTime) {
         switch row.kind {
         case .barrierMember: endBarrierHold(row)
-        case .seatHold, .seatWaiter: endSeat(row, delay: delay)
+        case .lockHolder, .lockWaiter: endLockHold(row, delay: delay)
         case .worker: endWorker(row, at: time)
-        case .participant: endParticipant(row)
-        case .groupMember: endMember(row)
+        case .participant: removeParticipant(row)
+        case .groupMember: removeGroupMember(row)
         default: preconditionFailure("the row is not a hold under a lease: \(row)")
         }
     }
@@ -193,16 +195,16 @@ extension Coordination {
 
 // MARK: - Binary encoding
 
-extension LeaseTerms: Coded {
+extension LeaseSettings: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try reader.next()
         timeToLive = try reader.signed()
-        guard let end = End(rawValue: try reader.byte()) else { throw .malformed }
+        guard let end = EndAction(rawValue: try reader.byte()) else { throw .malformed }
         self.end = end
         lockDelay = try reader.signed()
         name = try reader.string()
         meta = try reader.string()
-        guard timeToLive > 0, lockDelay >= 0, id.map(Limits.isLeaseID) ?? true else { throw .malformed }
+        guard timeToLive > 0, lockDelay >= 0, id.map(Limits.isValidLeaseID) ?? true else { throw .malformed }
     }
 
     package func encode(into writer: inout ByteWriter) {

@@ -13,9 +13,9 @@ enum TimerTarget: Equatable, Sendable {
     /// Continues the sweep for stale leased-key rows after this one.
     case sweep(after: RowKey)
     /// The lock waiter in this row times out.
-    case seatWait(RowKey)
+    case lockWait(RowKey)
     /// The lock delay of the lock in this row ends.
-    case seatDelay(RowKey)
+    case lockDelay(RowKey)
     /// One hour of the outcome retention period has passed.
     case outcomes
     /// A queue timer.
@@ -35,7 +35,7 @@ enum TimerTarget: Equatable, Sendable {
 }
 
 /// A running timer.
-struct TimerRow: Coded, Equatable, Sendable {
+struct TimerRow: BinaryCodable, Equatable, Sendable {
     var target: TimerTarget
     /// The full duration in milliseconds.
     var duration: Int64
@@ -53,8 +53,8 @@ struct TimerRow: Coded, Equatable, Sendable {
         switch code {
         case 1: target = .lease(try reader.string())
         case 2: target = .sweep(after: RowKey(bytes: [UInt8](try reader.sized())))
-        case 10: target = .seatWait(RowKey(bytes: [UInt8](try reader.sized())))
-        case 11: target = .seatDelay(RowKey(bytes: [UInt8](try reader.sized())))
+        case 10: target = .lockWait(RowKey(bytes: [UInt8](try reader.sized())))
+        case 11: target = .lockDelay(RowKey(bytes: [UInt8](try reader.sized())))
         case 40: target = .outcomes
         case 20...29: target = .queue(try QueueTimer(code, reading: &reader))
         case 30...39: target = .barrier(try BarrierTimer(code, reading: &reader))
@@ -71,18 +71,18 @@ struct TimerRow: Coded, Equatable, Sendable {
 
     package func encode(into writer: inout ByteWriter) {
         switch target {
-        case .lease(let id): writer.form(1, id)
-        case .sweep(let row): writer.form(2, row.bytes)
-        case .seatWait(let row): writer.form(10, row.bytes)
-        case .seatDelay(let row): writer.form(11, row.bytes)
+        case .lease(let id): writer.tagged(1, id)
+        case .sweep(let row): writer.tagged(2, row.bytes)
+        case .lockWait(let row): writer.tagged(10, row.bytes)
+        case .lockDelay(let row): writer.tagged(11, row.bytes)
         case .outcomes: writer.byte(40)
         case .queue(let timer): timer.encode(into: &writer)
         case .barrier(let timer): timer.encode(into: &writer)
         case .task(let timer): timer.encode(into: &writer)
         case .schedules: writer.byte(65)
         case .job(let timer): timer.encode(into: &writer)
-        case .message(let number, let name): writer.form(81, number, name)
-        case .revocation(let member): writer.form(90, member.bytes)
+        case .message(let number, let name): writer.tagged(81, number, name)
+        case .revocation(let member): writer.tagged(90, member.bytes)
         }
         writer.signed(duration)
         writer.signed(remaining)
@@ -94,13 +94,13 @@ public enum TimerCommand: Sendable, Equatable {
     /// These timers have expired on the clock of this term's leader.
     case fire(term: Term, [UInt64])
     /// Records the remaining time of these timers, so that a later leader can resume them.
-    case elapsed(term: Term, [TimeLeft])
+    case elapsed(term: Term, [RemainingTime])
     /// Sets the log time back to the clock of this term's leader. Requires ``FormatLevel/timeTurnsBack`` on
     /// all members.
-    case turnBack(term: Term, to: WallTime)
+    case rewind(term: Term, to: WallTime)
 
     /// The remaining time of one timer.
-    public struct TimeLeft: Sendable, Equatable {
+    public struct RemainingTime: Sendable, Equatable {
         /// The timer's number.
         public var number: UInt64
         /// The remaining time in milliseconds.
@@ -112,7 +112,7 @@ public enum TimerCommand: Sendable, Equatable {
     }
 
     /// The maximum number of timers in one command.
-    public static let mostTimers = 4_096
+    public static let maxTimers = 4_096
 }
 
 extension Coordination {
@@ -120,14 +120,14 @@ extension Coordination {
     mutating func arm(_ target: TimerTarget, milliseconds: Int64) -> UInt64 {
         let number = nextNumber()
         set(RowKey(.timer, number), TimerRow(target: target, duration: milliseconds))
-        news.append(.armed(number, milliseconds: milliseconds))
+        notifications.append(.armed(number, milliseconds: milliseconds))
         return number
     }
 
     /// Stops a timer if it is still running.
     mutating func disarm(_ number: UInt64) {
         guard remove(RowKey(.timer, number)) else { return }
-        news.append(.disarmed(number))
+        notifications.append(.disarmed(number))
     }
 
     /// Removes an expired timer and returns its target, or nil if it was already stopped.
@@ -135,16 +135,16 @@ extension Coordination {
         let key = RowKey(.timer, number)
         guard let timer = value(key, as: TimerRow.self) else { return nil }
         remove(key)
-        news.append(.disarmed(number))
+        notifications.append(.disarmed(number))
         return timer.target
     }
 
     /// Records the remaining time of running timers. It never increases.
-    mutating func note(_ left: [TimerCommand.TimeLeft]) {
-        for left in left {
-            let key = RowKey(.timer, left.number)
+    mutating func recordRemaining(_ remaining: [TimerCommand.RemainingTime]) {
+        for remaining in remaining {
+            let key = RowKey(.timer, remaining.number)
             guard var timer = value(key, as: TimerRow.self) else { continue }
-            timer.remaining = min(timer.remaining, max(0, left.milliseconds))
+            timer.remaining = min(timer.remaining, max(0, remaining.milliseconds))
             set(key, timer)
         }
     }
@@ -153,7 +153,7 @@ extension Coordination {
     public var timerCount: Int { count(RowKey(.timer)) }
 
     /// Calls `body` for each timer that may have a wall-clock deadline, with that deadline.
-    public func forEachDate(_ body: (_ timer: UInt64, _ time: WallTime) -> Void) {
+    public func forEachDeadline(_ body: (_ timer: UInt64, _ time: WallTime) -> Void) {
         forEach(RowKey(.timer)) { key, value in
             let timer: TimerRow = Self.decode(value)
             switch timer.target {

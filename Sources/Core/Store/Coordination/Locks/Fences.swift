@@ -8,10 +8,10 @@ package import Primitives
 /// A fencing token that must be current for a command to take effect.
 public struct Fence: Hashable, Sendable {
     /// The lock that the token belongs to.
-    public var seat: SeatName
+    public var lock: LockID
     package var token: UInt64
-    package init(_ seat: SeatName, token: UInt64) {
-        self.seat = seat
+    package init(_ lock: LockID, token: UInt64) {
+        self.lock = lock
         self.token = token
     }
 }
@@ -23,34 +23,34 @@ extension Limits {
 
 extension Keyspace {
     /// Returns the fencing token of a lock's oldest holder, or nil if it has no holder.
-    public func currentToken(of seat: SeatName) -> UInt64? {
-        coordination.keys(seat.holds, limit: 1).first?.lastNumber
+    public func currentToken(of lock: LockID) -> UInt64? {
+        coordination.keys(lock.holds, limit: 1).first?.lastNumber
     }
 
     /// Returns up to `limit` holds of a lease that the reader may see: locks, then elections, then
     /// semaphores, each in name order.
     public func fences(ofLease id: String, limit: Int) -> [Fence] {
         let start = RowKey(.leasedHold, id).bytes.count
-        let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.seatHold.rawValue]), limit: limit)
+        let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.lockHolder.rawValue]), limit: limit)
         return rows.map { row in
             let hold = RowKey(bytes: [UInt8](row.bytes.dropFirst(start)))
-            return Fence(SeatName(of: hold), token: hold.lastNumber)
-        }.filter { allowsReader(Need(.read, $0.seat.kind.things, $0.seat.name)) }
+            return Fence(LockID(of: hold), token: hold.lastNumber)
+        }.filter { allowsReader(RequiredPermission(.read, $0.lock.kind.resourceKind, $0.lock.name)) }
     }
 
     /// Returns the rejection for a command with these fences, or nil if all their tokens are current.
-    func refusal(of fences: [Fence]) -> Refusal? {
-        if isPlanted(.looksAtFirstFence), fences.count > 1 { return refusal(of: [fences[0]]) }
+    func rejection(of fences: [Fence]) -> Rejection? {
+        if isPlanted(.looksAtFirstFence), fences.count > 1 { return rejection(of: [fences[0]]) }
         for fence in fences where !isCurrent(fence) {
-            return .fenceStale(fence, current: currentToken(of: fence.seat))
+            return .fenceStale(fence, current: currentToken(of: fence.lock))
         }
         return nil
     }
 
     private func isCurrent(_ fence: Fence) -> Bool {
-        if isHeld(fence.seat, token: fence.token) { return true }
+        if isHeld(fence.lock, token: fence.token) { return true }
         if isPlanted(.checksFencesWhenAsked) { return fence.token > 0 }
-        let current = currentToken(of: fence.seat)
+        let current = currentToken(of: fence.lock)
         if isPlanted(.freeThingPassesFence) { return current == nil }
         if isPlanted(.olderTokenPassesFence) { return current.map { fence.token < $0 } ?? false }
         return false
@@ -59,13 +59,13 @@ extension Keyspace {
 
 // MARK: - Binary encoding
 
-extension Fence: Coded {
+extension Fence: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
-        writer.values(seat, token)
+        writer.values(lock, token)
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        self.init(try SeatName(reading: &reader), token: try reader.varint())
+        self.init(try LockID(reading: &reader), token: try reader.varint())
     }
 }
 
@@ -76,13 +76,13 @@ extension ByteWriter {
 
 extension RawReader {
     /// Reads the id of a lock, election or semaphore.
-    mutating func seatName() throws(ByteReaderError) -> SeatName {
-        guard let kind = SeatKind(rawValue: try unsafe byte()) else { throw .malformed }
+    mutating func lockID() throws(ByteReaderError) -> LockID {
+        guard let kind = LockKind(rawValue: try unsafe byte()) else { throw .malformed }
         let bytes = try unsafe sized(upTo: Limits.nameBytes)
-        guard let name = unsafe String(validating: bytes, as: UTF8.self), Limits.isName(name) else {
+        guard let name = unsafe String(validating: bytes, as: UTF8.self), Limits.isValidName(name) else {
             throw .malformed
         }
-        return SeatName(kind, name)
+        return LockID(kind, name)
     }
 
     /// Reads a count of at least one, followed by the fences.
@@ -92,8 +92,8 @@ extension RawReader {
         var fences: [Fence] = []
         fences.reserveCapacity(count)
         for _ in 0..<count {
-            let seat = try unsafe seatName()
-            fences.append(Fence(seat, token: try unsafe varint()))
+            let lock = try unsafe lockID()
+            fences.append(Fence(lock, token: try unsafe varint()))
         }
         return fences
     }

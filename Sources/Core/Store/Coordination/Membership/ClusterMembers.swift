@@ -4,7 +4,7 @@ public import Primitives
 // to it.
 
 /// The desired role of a member.
-public enum MemberPart: UInt8, WordValue {
+public enum DesiredRole: UInt8, StringEnumValue {
     /// A voting member.
     case voter = 1
     /// A non-voting replica.
@@ -22,14 +22,14 @@ public struct ClusterMember: Sendable, Equatable {
     /// The peer URL at which other nodes reach the member.
     public package(set) var url = ""
     /// The member's desired role.
-    public package(set) var part = MemberPart.voter
+    public package(set) var role = DesiredRole.voter
 
     /// Creates a voting member.
     public init(id: NodeID, name: String, url: String) { (self.id, self.name, self.url) = (id, name, url) }
 
     /// Returns whether a member name is valid. The character set is restricted because names appear in URLs,
     /// files and lists.
-    public static func isName(_ name: String) -> Bool {
+    public static func isValidName(_ name: String) -> Bool {
         (1...64).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
                 switch byte {
@@ -55,18 +55,18 @@ public struct ClusterMember: Sendable, Equatable {
     }
 }
 
-extension ClusterMember: Fielded {
+extension ClusterMember: FieldCodable {
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
-        try f("name", &name, .name.needed)
+        try f("name", &name, .name.required)
         try f("peer_url", &url)
-        try f("role", &part)
+        try f("role", &role)
     }
 }
 
-extension NodeID: Coded {}
+extension NodeID: BinaryCodable {}
 
 /// The replicated list of cluster members, including those that are joining or leaving.
 public struct ClusterMembers: Sendable, Equatable {
@@ -79,29 +79,29 @@ public struct ClusterMembers: Sendable, Equatable {
 
     /// The maximum number of removed members to keep in the list, so that they can be notified. Those with
     /// the highest ids are kept.
-    static let mostLeavers = 64
+    static let maxRemovedMembers = 64
     /// The maximum number of members.
-    static let most = 1_000
+    static let maxMembers = 1_000
 
     /// Creates an empty list with version 0.
     package init() {}
 
     /// The members that are not being removed.
-    public var staying: [ClusterMember] { all.filter { $0.part != .leaver } }
+    public var active: [ClusterMember] { all.filter { $0.role != .leaver } }
 
     /// Returns whether this node id was assigned and later removed. Such an id is never reused.
     public func hasRemoved(_ id: NodeID) -> Bool {
-        version > 0 && id.rawValue <= lastNumber && !all.contains { $0.id == id && $0.part != .leaver }
+        version > 0 && id.rawValue <= lastNumber && !all.contains { $0.id == id && $0.role != .leaver }
     }
 
     /// Returns the member with this name, unless it is being removed.
     public func member(named name: String) -> ClusterMember? {
-        all.first { $0.name == name && $0.part != .leaver }
+        all.first { $0.name == name && $0.role != .leaver }
     }
 }
 
-extension ClusterMembers: Fielded {
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+extension ClusterMembers: FieldCodable {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&version)
         try f.hidden(&lastNumber)
         try f.list("members", &all)
@@ -113,38 +113,38 @@ extension ClusterMembers: ActionResult {
 }
 
 /// The reason that a membership change was rejected.
-public enum MemberRefusal: Error, Sendable, Equatable {
+public enum MembershipRejection: Error, Sendable, Equatable {
     /// No member has this name.
     case notFound(String)
     /// A member with this name already exists.
     case exists(String)
     /// Two members would have the same URL.
-    case sameURL(String, of: String)
+    case duplicateURL(String, of: String)
     /// No voter would remain.
     case noVoter
     /// The cluster would exceed the maximum number of members.
     case tooMany
     /// Some node runs a release that does not support membership changes.
-    case notYet
+    case unsupportedByCluster
 }
 
-extension MemberRefusal: Coded {
-    var verdict: Verdict {
+extension MembershipRejection: BinaryCodable {
+    var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound
-        case .exists, .sameURL, .noVoter, .notYet: .conflict
+        case .exists, .duplicateURL, .noVoter, .unsupportedByCluster: .conflict
         case .tooMany: .full
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let name): writer.form(1, name)
-        case .exists(let name): writer.form(2, name)
-        case .sameURL(let url, let name): writer.form(3, url, name)
+        case .notFound(let name): writer.tagged(1, name)
+        case .exists(let name): writer.tagged(2, name)
+        case .duplicateURL(let url, let name): writer.tagged(3, url, name)
         case .noVoter: writer.byte(4)
         case .tooMany: writer.byte(5)
-        case .notYet: writer.byte(6)
+        case .unsupportedByCluster: writer.byte(6)
         }
     }
 
@@ -152,10 +152,10 @@ extension MemberRefusal: Coded {
         switch try reader.byte() {
         case 1: self = .notFound(try reader.next())
         case 2: self = .exists(try reader.next())
-        case 3: self = .sameURL(try reader.next(), of: try reader.next())
+        case 3: self = .duplicateURL(try reader.next(), of: try reader.next())
         case 4: self = .noVoter
         case 5: self = .tooMany
-        case 6: self = .notYet
+        case 6: self = .unsupportedByCluster
         default: throw .malformed
         }
     }

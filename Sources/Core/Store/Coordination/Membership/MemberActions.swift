@@ -3,24 +3,24 @@
 package import Primitives
 
 enum MemberActions {
-    static let all: [any Action.Type] = [FoundMembers.self, ChangeMembers.self]
+    static let all: [any Action.Type] = [BootstrapMembers.self, ChangeMembers.self]
 }
 
 /// Records the initial members that the nodes were started with, once all of them support the member list.
-package struct FoundMembers: Action {
+package struct BootstrapMembers: Action {
     package static let code = ActionCode(52, 1)
     package var members: [ClusterMember] = []
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.list("members", &members)
     }
 
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         nil  // Only the leader proposes it.
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ClusterMembers {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {
         if state.memberList.version == 0, let last = members.last {
             var list = state.memberList
             (list.all, list.lastNumber) = (members, last.id.rawValue)
@@ -31,41 +31,41 @@ package struct FoundMembers: Action {
 }
 
 /// The desired state of one member.
-package struct MemberWish: Fielded, Equatable {
+package struct MemberSpec: FieldCodable, Equatable {
     /// Whether the member must already exist, must be new, or may be either.
-    package enum Presence: UInt8, WordValue { case either = 1, known, new }
+    package enum Presence: UInt8, StringEnumValue { case either = 1, known, new }
 
     package var name = "", presence = Presence.either
     /// Nil keeps the current value.
-    package var url: String?, part: MemberPart?
+    package var url: String?, role: DesiredRole?
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("name", &name, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("name", &name, .name.required)
         try f.hidden(&presence)
         try f("peer_url", &url)
-        try f("role", &part)
+        try f("role", &role)
     }
 }
 
 /// Changes the cluster membership atomically.
 package struct ChangeMembers: AuthorizedAction {
     package static let code = ActionCode(52, 2)
-    package var wishes: [MemberWish] = []
+    package var specs: [MemberSpec] = []
     /// Whether members that are not listed are removed.
-    package var isWhole = false
+    package var removesUnlisted = false
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f.list("members", &wishes)
-        try f.hidden(&isWhole)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.list("members", &specs)
+        try f.hidden(&removesUnlisted)
     }
 
-    package var permission: Need { Need(.admin, .cluster) }
+    package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ClusterMembers {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {
         var list = state.memberList
-        do throws(MemberRefusal) {
+        do throws(MembershipRejection) {
             try change(&list)
         } catch { throw .coordination(.member(error)) }
         if list != state.memberList { state.set(&list) }
@@ -73,43 +73,43 @@ package struct ChangeMembers: AuthorizedAction {
     }
 
     /// Applies the change to `list`, or throws if it is invalid.
-    package func change(_ list: inout ClusterMembers) throws(MemberRefusal) {
-        guard list.version > 0 else { throw .notYet }
+    package func change(_ list: inout ClusterMembers) throws(MembershipRejection) {
+        guard list.version > 0 else { throw .unsupportedByCluster }
         var named: Set<NodeID> = []
-        for wish in wishes { named.insert(try list.take(wish)) }
-        if isWhole {
-            for place in list.all.indices where !named.contains(list.all[place].id) {
-                list.all[place].part = .leaver
+        for spec in specs { named.insert(try list.upsert(spec)) }
+        if removesUnlisted {
+            for index in list.all.indices where !named.contains(list.all[index].id) {
+                list.all[index].role = .leaver
             }
         }
-        let staying = list.staying
-        guard staying.contains(where: { $0.part == .voter }) else { throw .noVoter }
-        guard staying.count <= ClusterMembers.most else { throw .tooMany }
-        for member in staying {
-            if let other = staying.first(where: { $0.url == member.url && $0.id != member.id }) {
-                throw .sameURL(member.url, of: other.name)
+        let active = list.active
+        guard active.contains(where: { $0.role == .voter }) else { throw .noVoter }
+        guard active.count <= ClusterMembers.maxMembers else { throw .tooMany }
+        for member in active {
+            if let other = active.first(where: { $0.url == member.url && $0.id != member.id }) {
+                throw .duplicateURL(member.url, of: other.name)
             }
         }
-        let leavers = list.all.filter { $0.part == .leaver }
-        let forgotten = Set(leavers.dropLast(ClusterMembers.mostLeavers).map(\.id))
-        list.all.removeAll { forgotten.contains($0.id) }
+        let leavers = list.all.filter { $0.role == .leaver }
+        let pruned = Set(leavers.dropLast(ClusterMembers.maxRemovedMembers).map(\.id))
+        list.all.removeAll { pruned.contains($0.id) }
     }
 }
 
 extension ClusterMembers {
-    fileprivate mutating func take(_ wish: MemberWish) throws(MemberRefusal) -> NodeID {
-        guard let place = all.firstIndex(where: { $0.name == wish.name && $0.part != .leaver }) else {
-            guard wish.presence != .known, let url = wish.url else { throw .notFound(wish.name) }
+    fileprivate mutating func upsert(_ spec: MemberSpec) throws(MembershipRejection) -> NodeID {
+        guard let index = all.firstIndex(where: { $0.name == spec.name && $0.role != .leaver }) else {
+            guard spec.presence != .known, let url = spec.url else { throw .notFound(spec.name) }
             lastNumber += 1
-            var member = ClusterMember(id: NodeID(lastNumber), name: wish.name, url: url)
-            member.part = wish.part ?? .voter
+            var member = ClusterMember(id: NodeID(lastNumber), name: spec.name, url: url)
+            member.role = spec.role ?? .voter
             all.append(member)
             return member.id
         }
-        guard wish.presence != .new else { throw .exists(wish.name) }
-        if let url = wish.url { all[place].url = url }
-        if let part = wish.part { all[place].part = part }
-        return all[place].id
+        guard spec.presence != .new else { throw .exists(spec.name) }
+        if let url = spec.url { all[index].url = url }
+        if let role = spec.role { all[index].role = role }
+        return all[index].id
     }
 }
 
@@ -121,7 +121,7 @@ extension Keyspace {
     }
 
     /// Clears the member list, because the state is being restored into a new cluster.
-    mutating func forgetMembers() {
+    mutating func clearMembers() {
         coordination.remove(RowKey(.members))
         memberList = ClusterMembers()
     }

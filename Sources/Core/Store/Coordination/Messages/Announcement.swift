@@ -38,7 +38,7 @@ public struct Announcement: Sendable, Equatable {
 
 extension Keyspace {
     mutating func announce(_ announcement: Announcement, id: RequestID) -> Outcome {
-        coordination.news.append(.announced(id, announcement))
+        coordination.notifications.append(.announced(id, announcement))
         return .coordinated(.announced(appliedIndex))
     }
 }

@@ -21,13 +21,13 @@ public struct LoggedMessage: Sendable, Equatable {
     public var context: [UInt8]
     /// The log times of sending and expiry. They are informational; the timer decides when the message
     /// expires.
-    public var sentAt: WallTime, until: WallTime
+    public var sentAt: WallTime, expiresAt: WallTime
     /// The timer that expires the message.
     public internal(set) var timer: UInt64 = 0
 }
 
 /// A logged message to send, with its recipients.
-public struct LoggedLetter: Sendable, Equatable {
+public struct OutgoingMessage: Sendable, Equatable {
     /// A recipient. The sending node validates node names, and the state machine validates participants.
     public struct Recipient: Sendable, Equatable {
         /// The name of the recipient's inbox.
@@ -65,11 +65,11 @@ public struct LoggedLetter: Sendable, Equatable {
 /// The result of sending a message to one recipient.
 public enum LoggedDelivery: Sendable, Equatable {
     /// The message was stored in the inbox with this number.
-    case kept(UInt64)
+    case stored(UInt64)
     /// The recipient does not exist.
     case unknown
     /// The inbox is full.
-    case refused
+    case inboxFull
 }
 
 extension Limits {
@@ -86,7 +86,7 @@ extension Limits {
 }
 
 /// The totals of one inbox.
-struct LoggedInbox: Coded, Equatable, Sendable {
+struct LoggedInbox: BinaryCodable, Equatable, Sendable {
     var count: UInt64 = 0
     var byteCount: UInt64 = 0
 
@@ -108,14 +108,14 @@ extension Keyspace {
     /// Returns in order up to `limit` messages of an inbox that satisfy the predicate, starting after
     /// `number`.
     public func loggedMessages(
-        in inbox: String, after number: UInt64? = nil, limit: Int, where isWanted: (LoggedMessage) -> Bool
+        in inbox: String, after number: UInt64? = nil, limit: Int, where isIncluded: (LoggedMessage) -> Bool
     ) -> [LoggedMessage] {
         var messages: [LoggedMessage] = []
         let last = number.map { RowKey(.loggedMessage, inbox, $0) }
         coordination.forEach(RowKey(.loggedMessage, inbox), after: last) { _, value in
             guard messages.count < limit else { return false }
             let message: LoggedMessage = Coordination.decode(value)
-            if isWanted(message) { messages.append(message) }
+            if isIncluded(message) { messages.append(message) }
             return true
         }
         return messages
@@ -123,7 +123,7 @@ extension Keyspace {
 
     /// Returns whether a message is still in an inbox.
     public func hasLoggedMessage(_ number: UInt64, in inbox: String) -> Bool {
-        coordination.has(RowKey(.loggedMessage, inbox, number))
+        coordination.contains(RowKey(.loggedMessage, inbox, number))
     }
 
     /// An upper bound on the numbers of all logged messages so far.
@@ -137,7 +137,7 @@ extension Keyspace {
 
 extension Coordination {
     /// Stores a message in an inbox with a time to live. Returns false if the inbox is full.
-    mutating func keep(_ message: LoggedMessage, in name: String, for milliseconds: Int64) -> Bool {
+    mutating func store(_ message: LoggedMessage, in name: String, for milliseconds: Int64) -> Bool {
         let row = RowKey(.loggedInbox, name)
         var inbox = value(row) ?? LoggedInbox()
         let size = message.size
@@ -150,31 +150,31 @@ extension Coordination {
         message.timer = arm(.message(message.number, inbox: name), milliseconds: milliseconds)
         set(RowKey(.loggedMessage, name, message.number), message)
         set(row, inbox)
-        news.append(.changed(row))
+        notifications.append(.changed(row))
         return true
     }
 
     /// Removes consumed messages from an inbox. Returns how many of them were still there.
-    mutating func take(_ numbers: [UInt64], from name: String) -> Int {
+    mutating func consumeMessages(_ numbers: [UInt64], from name: String) -> Int {
         var numbers = numbers
         if isPlanted(.takesAllBefore), let last = numbers.last {
             numbers = keys(RowKey(.loggedMessage, name)).map(\.lastNumber).filter { $0 <= last }
         }
-        return end(numbers, in: name, wasTaken: true)
+        return removeMessages(numbers, in: name, wasTaken: true)
     }
 
     /// Removes an expired message.
     mutating func expireMessage(_ number: UInt64, in name: String, at time: WallTime) {
-        _ = end([number], in: name, wasTaken: false)
+        _ = removeMessages([number], in: name, wasTaken: false)
         if isPlanted(.endsMessagesByWallClock) {
             for key in keys(RowKey(.loggedMessage, name)) {
-                guard let message: LoggedMessage = value(key), message.until <= time else { continue }
-                _ = end([message.number], in: name, wasTaken: false)
+                guard let message: LoggedMessage = value(key), message.expiresAt <= time else { continue }
+                _ = removeMessages([message.number], in: name, wasTaken: false)
             }
         }
     }
 
-    private mutating func end(_ numbers: [UInt64], in name: String, wasTaken: Bool) -> Int {
+    private mutating func removeMessages(_ numbers: [UInt64], in name: String, wasTaken: Bool) -> Int {
         let row = RowKey(.loggedInbox, name)
         guard var inbox: LoggedInbox = value(row) else { return 0 }
         var count = 0
@@ -185,7 +185,7 @@ extension Coordination {
             remove(key)
             inbox.count -= 1
             inbox.byteCount -= message.size
-            news.append(.messageEnded(number, wasTaken: wasTaken))
+            notifications.append(.messageEnded(number, wasTaken: wasTaken))
             count += 1
         }
         // An inbox's row exists only while it has messages.
@@ -204,7 +204,7 @@ extension RowKey {
 
 // MARK: - Binary encoding
 
-extension LoggedMessage: Coded {
+extension LoggedMessage: BinaryCodable {
     /// The approximate size of the message's row in bytes.
     fileprivate var size: UInt64 {
         UInt64(body.count + context.count + sender.utf8.count + channel.utf8.count + 64)
@@ -216,7 +216,7 @@ extension LoggedMessage: Coded {
         sender = try reader.string()
         channel = try reader.string()
         sentAt = WallTime(milliseconds: try reader.signed())
-        until = WallTime(milliseconds: try reader.signed())
+        expiresAt = WallTime(milliseconds: try reader.signed())
         timer = try reader.varint()
         context = [UInt8](try reader.sized())
         body = [UInt8](try reader.sized())
@@ -224,11 +224,11 @@ extension LoggedMessage: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         writer.values(
-            number, id, sender, channel, sentAt.milliseconds, until.milliseconds, timer, context, body)
+            number, id, sender, channel, sentAt.milliseconds, expiresAt.milliseconds, timer, context, body)
     }
 }
 
-extension LoggedLetter: Coded {
+extension OutgoingMessage: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.varint(UInt64(to.count))
         for recipient in to {
@@ -260,20 +260,20 @@ extension LoggedLetter: Coded {
     }
 }
 
-extension LoggedDelivery: Coded {
+extension LoggedDelivery: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .kept(let number): writer.form(1, number)
+        case .stored(let number): writer.tagged(1, number)
         case .unknown: writer.byte(2)
-        case .refused: writer.byte(3)
+        case .inboxFull: writer.byte(3)
         }
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
-        case 1: self = .kept(try reader.varint())
+        case 1: self = .stored(try reader.varint())
         case 2: self = .unknown
-        case 3: self = .refused
+        case 3: self = .inboxFull
         default: throw .malformed
         }
     }

@@ -9,7 +9,7 @@ enum ParticipantActions {
 }
 
 /// An action on a participant or an inbox.
-package protocol ParticipantAction: AuthorizedAction where Given == ParticipantOutcome {}
+package protocol ParticipantAction: AuthorizedAction where Output == ParticipantOutcome {}
 
 extension ParticipantOutcome: ActionResult {
     package static let code = ActionCode(11)
@@ -32,17 +32,17 @@ package struct RegisterParticipant: ParticipantAction {
         (self.name, self.home, self.moves, self.timeToLive) = (name, home, moves, timeToLive)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("participant", &name, .name.needed)
-        try f("home", &home, .bytes(1...Int.max).needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("participant", &name, .name.required)
+        try f("home", &home, .bytes(1...Int.max).required)
         try f("move", &moves)
-        try f("ttl", &timeToLive, .span(1...Int64.max).needed)
+        try f("ttl", &timeToLive, .duration(1...Int64.max).required)
     }
 
-    package var permission: Need { Need(.acquire, .participants, name) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .participants, name) }
     package func usesReserve(in state: Keyspace) -> Bool { state.participant(name) == nil }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
         let row = RowKey(.participant, name)
         if var participant = state.participant(name),
             let lease = state.renewLease(participant.lease, timeToLive: timeToLive)
@@ -50,19 +50,19 @@ package struct RegisterParticipant: ParticipantAction {
             if moves, participant.home != home {
                 participant.home = home
                 state.coordination.set(row, participant)
-                state.coordination.news.append(.changed(row))
+                state.coordination.notifications.append(.changed(row))
             }
             return .registered(participant, lease, isNew: false)
         }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         guard state.coordination.count(RowKey(.participant)) < Limits.participants else {
             throw .coordination(.participant(.tooMany(Limits.participants)))
         }
-        let lease = state.grantLease(LeaseTerms(timeToLive: timeToLive, name: name), isPrivate: true)
-        state.coordination.hold(row, under: lease.id)
+        let lease = state.grantLease(LeaseSettings(timeToLive: timeToLive, name: name), isPrivate: true)
+        state.coordination.attachHold(row, under: lease.id)
         let participant = Participant(name: name, lease: lease.id, home: home, registeredAt: state.lastTime)
         state.coordination.set(row, participant)
-        state.coordination.news.append(.changed(row))
+        state.coordination.notifications.append(.changed(row))
         return .registered(participant, lease, isNew: true)
     }
 }
@@ -74,19 +74,19 @@ package struct RemoveParticipant: ParticipantAction {
     package init() {}
     package init(name: String) { self.name = name }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("participant", &name, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("participant", &name, .name.required)
     }
 
-    package var permission: Need { Need(.acquire, .participants, name) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .participants, name) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
         guard let participant = state.participant(name) else {
             throw .coordination(.participant(.notFound(name)))
         }
         let row = RowKey(.participant, name)
-        state.coordination.endParticipant(row)
-        state.coordination.letGo(row, of: participant.lease)
+        state.coordination.removeParticipant(row)
+        state.coordination.detachHold(row, of: participant.lease)
         state.endIfUnused(participant.lease)
         return .removed(name)
     }
@@ -94,39 +94,40 @@ package struct RemoveParticipant: ParticipantAction {
 
 /// Stores a message in the inbox of each recipient. It is rejected only if no inbox accepts it.
 package struct SendLoggedMessage: ParticipantAction {
-    package static let code = ActionCode(11, 3), needsRoom = true
-    package var letter = LoggedLetter(to: [], sender: "", channel: "", body: [], timeToLive: 0)
+    package static let code = ActionCode(11, 3), consumesSpace = true
+    package var message = OutgoingMessage(to: [], sender: "", channel: "", body: [], timeToLive: 0)
     package init() {}
-    package init(_ letter: LoggedLetter) { self.letter = letter }
+    package init(_ message: OutgoingMessage) { self.message = message }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&letter) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&message) }
 
-    package var permission: Need { Need(.write, .participants) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .participants) }
 
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
-        letter.to.map { permission.scoped(to: $0.inbox) }
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        message.to.map { permission.scoped(to: $0.inbox) }
     }
 
     /// Each recipient gets a copy.
     package var storedBytes: Int {
-        letter.to.count * (letter.body.count + letter.context.count + 4 * RowFootprint.rowOverhead)
+        message.to.count * (message.body.count + message.context.count + 4 * RowFootprint.rowOverhead)
     }
 
-    package func carryOut(in state: inout Keyspace, for id: RequestID) throws(Refusal) -> ParticipantOutcome {
-        guard state.hasRoom else { throw .coordination(.full) }
+    package func apply(in state: inout Keyspace, for id: RequestID) throws(Rejection) -> ParticipantOutcome {
+        guard state.hasCapacity else { throw .coordination(.full) }
         let time = state.lastTime
-        let deliveries = letter.to.map { recipient -> LoggedDelivery in
+        let deliveries = message.to.map { recipient -> LoggedDelivery in
             guard recipient.isNode || state.participant(recipient.inbox) != nil else { return .unknown }
-            let until = WallTime(milliseconds: time.milliseconds + letter.timeToLive)
+            let until = WallTime(milliseconds: time.milliseconds + self.message.timeToLive)
             let number = state.coordination.nextNumber()
             let message = LoggedMessage(
-                number: number, id: id, sender: letter.sender, channel: letter.channel, body: letter.body,
-                context: letter.context, sentAt: time, until: until)
-            let isKept = state.coordination.keep(message, in: recipient.inbox, for: letter.timeToLive)
-            return isKept ? .kept(number) : .refused
+                number: number, id: id, sender: self.message.sender, channel: self.message.channel,
+                body: self.message.body,
+                context: self.message.context, sentAt: time, expiresAt: until)
+            let isKept = state.coordination.store(message, in: recipient.inbox, for: self.message.timeToLive)
+            return isKept ? .stored(number) : .inboxFull
         }
-        let isKept = deliveries.contains { if case .kept = $0 { true } else { false } }
-        if !isKept, let first = deliveries.first, let name = letter.to.first?.inbox {
+        let isKept = deliveries.contains { if case .stored = $0 { true } else { false } }
+        if !isKept, let first = deliveries.first, let name = message.to.first?.inbox {
             throw .coordination(.participant(first == .unknown ? .notFound(name) : .inboxFull(name)))
         }
         return .sent(deliveries)
@@ -140,15 +141,15 @@ package struct AcknowledgeInbox: ParticipantAction {
     package init() {}
     package init(inbox: String, _ numbers: [UInt64]) { (self.inbox, self.numbers) = (inbox, numbers) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("inbox", &inbox, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("inbox", &inbox, .name.required)
         try f.hidden(&numbers)
         try f.check(1...Limits.inboxMessages ~= numbers.count, "id", "names no messages or too many")
     }
 
-    package var permission: Need { Need(.acquire, .participants, inbox) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .participants, inbox) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ParticipantOutcome {
-        .taken(state.coordination.take(numbers, from: inbox))
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ParticipantOutcome {
+        .consumed(state.coordination.consumeMessages(numbers, from: inbox))
     }
 }

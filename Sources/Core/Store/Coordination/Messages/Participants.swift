@@ -25,11 +25,11 @@ public enum ParticipantOutcome: Sendable, Equatable {
     /// The delivery result for each recipient, in order. At least one stored the message.
     case sent([LoggedDelivery])
     /// The number of messages that were consumed.
-    case taken(Int)
+    case consumed(Int)
 }
 
 /// The reason that a participant command was rejected.
-public enum ParticipantRefusal: Sendable, Equatable {
+public enum ParticipantRejection: Sendable, Equatable {
     /// No participant has this name.
     case notFound(String)
     /// The maximum number of participants is already registered.
@@ -51,14 +51,14 @@ extension Keyspace {
 
     /// Returns participants in name order, starting after `cursor`.
     public func participants(after cursor: String? = nil, limit: Int) -> [Participant] {
-        coordination.things(.participant, after: cursor, limit: limit)
+        coordination.resources(.participant, after: cursor, limit: limit)
     }
 }
 
 extension Coordination {
     /// Removes a participant that deregistered or whose lease ended.
-    mutating func endParticipant(_ row: RowKey) {
-        if remove(row) { news.append(.changed(row)) }
+    mutating func removeParticipant(_ row: RowKey) {
+        if remove(row) { notifications.append(.changed(row)) }
     }
 }
 
@@ -72,7 +72,7 @@ extension RowKey {
 
 // MARK: - Binary encoding
 
-extension Participant: Coded {
+extension Participant: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         lease = try reader.string()
@@ -85,16 +85,16 @@ extension Participant: Coded {
     }
 }
 
-extension ParticipantOutcome: Coded {
+extension ParticipantOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .registered(let participant, let lease, let isNew): writer.form(1, participant, lease, isNew)
-        case .removed(let name): writer.form(2, name)
+        case .registered(let participant, let lease, let isNew): writer.tagged(1, participant, lease, isNew)
+        case .removed(let name): writer.tagged(2, name)
         case .sent(let deliveries):
             writer.byte(3)
             writer.varint(UInt64(deliveries.count))
             for delivery in deliveries { delivery.encode(into: &writer) }
-        case .taken(let count): writer.form(4, count)
+        case .consumed(let count): writer.tagged(4, count)
         }
     }
 
@@ -108,15 +108,15 @@ extension ParticipantOutcome: Coded {
             var deliveries: [LoggedDelivery] = []
             for _ in 0..<(try reader.count()) { deliveries.append(try LoggedDelivery(reading: &reader)) }
             self = .sent(deliveries)
-        case 4: self = .taken(try reader.count())
+        case 4: self = .consumed(try reader.count())
         default: throw .malformed
         }
     }
 }
 
-extension ParticipantRefusal: Coded {
+extension ParticipantRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound
         case .tooMany, .inboxFull: .full
@@ -125,9 +125,9 @@ extension ParticipantRefusal: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let name): writer.form(1, name)
-        case .tooMany(let count): writer.form(2, count)
-        case .inboxFull(let name): writer.form(3, name)
+        case .notFound(let name): writer.tagged(1, name)
+        case .tooMany(let count): writer.tagged(2, count)
+        case .inboxFull(let name): writer.tagged(3, name)
         }
     }
 

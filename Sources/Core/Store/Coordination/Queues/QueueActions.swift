@@ -4,35 +4,35 @@ package import Primitives
 
 enum QueueActions {
     static let all: [any Action.Type] = [
-        PutQueue.self, Enqueue.self, ReceiveMessages.self, AcknowledgeMessage.self, ReturnMessage.self,
+        PutQueue.self, Enqueue.self, ReceiveMessages.self, AcknowledgeMessage.self, RequeueMessage.self,
         ExtendMessage.self, PurgeQueue.self, DeleteQueue.self,
     ]
 }
 
 /// Creates a queue or changes its settings.
 package struct PutQueue: AuthorizedAction {
-    package static let code = ActionCode(5, 1), needsRoom = true
+    package static let code = ActionCode(5, 1), consumesSpace = true
     package var queue = "", settings = QueueSettings()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
         try settings.fields(&f)
         try f.check(settings.deadLetter != queue, "dead_letter", "can't be the queue itself")
     }
 
-    package var permission: Need { Need(.write, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .queues, queue) }
 
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         // Undeliverable messages are written to the dead-letter queue.
         [permission] + (settings.deadLetter.map { [permission.scoped(to: $0)] } ?? [])
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ConfiguredQueue {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ConfiguredQueue {
         guard var queue = state.coordination.queue(queue) else {
-            guard state.hasRoom else { throw .coordination(.full) }
-            let made = state.coordination.makeQueue(queue, settings, at: state.lastTime)
-            return ConfiguredQueue { ($0.queue, $0.isNew) = (made, true) }
+            guard state.hasCapacity else { throw .coordination(.full) }
+            let created = state.coordination.createQueue(queue, settings, at: state.lastTime)
+            return ConfiguredQueue { ($0.queue, $0.isNew) = (created, true) }
         }
         guard settings.order == queue.settings.order || queue.count == 0 else {
             throw .queue(.notEmpty(queue.name))
@@ -46,11 +46,11 @@ package struct PutQueue: AuthorizedAction {
 }
 
 /// The queue after it was created or reconfigured.
-package struct ConfiguredQueue: ActionResult, Fielded {
+package struct ConfiguredQueue: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 1)
     package var queue = Queue(), isNew = false
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try queue.fields(&f)
         try f.hidden(&isNew)
     }
@@ -58,29 +58,29 @@ package struct ConfiguredQueue: ActionResult, Fielded {
 
 /// Adds a message, creating the queue if necessary.
 package struct Enqueue: AuthorizedAction {
-    package static let code = ActionCode(5, 2), needsRoom = true
+    package static let code = ActionCode(5, 2), consumesSpace = true
     package var queue = "", message = NewMessage()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
         try message.fields(&f)
     }
 
-    package var permission: Need { Need(.write, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> EnqueuedMessage {
-        if let refusal = state.refusal(of: message, in: queue) { throw refusal }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> EnqueuedMessage {
+        if let rejection = state.rejection(of: message, in: queue) { throw rejection }
         return state.add(message, to: queue)
     }
 }
 
 /// The id of an enqueued message. `isNew` is false if its dedupe id was already known.
-package struct EnqueuedMessage: ActionResult, Fielded {
+package struct EnqueuedMessage: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 2)
     package var id = MessageID(0), isNew = true, revision = Revision.zero
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
         try f.hidden(&isNew)
         try f("revision", &revision)
@@ -95,19 +95,19 @@ package struct ReceiveMessages: AuthorizedAction {
     package var visibility: Int64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
         try f("max", &maximum, .number(1...Int64(Limits.receiveCount)))
-        try f("visibility", &visibility, .span(1...Limits.queueMilliseconds))
+        try f("visibility", &visibility, .duration(1...Limits.queueMilliseconds))
         try f("consumer", &consumer, .name)
     }
 
-    package var permission: Need { Need(.acquire, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal)
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection)
         -> ReceivedMessages
     {
-        var queue = try state.demandQueue(queue)
+        var queue = try state.requireQueue(queue)
         let messages = state.coordination.receive(
             from: &queue, maximum: maximum, visibility: visibility > 0 ? visibility : nil, consumer: consumer,
             id: request)
@@ -115,17 +115,19 @@ package struct ReceiveMessages: AuthorizedAction {
     }
 
     package func usesReserve(in _: Keyspace) -> Bool { true }
-    package static var nothing: ReceivedMessages? { ReceivedMessages() }
+    package static var emptyOutput: ReceivedMessages? { ReceivedMessages() }
     package var waitsFor: RowKey? { RowKey(.queue, queue) }
 }
 
 /// The delivered messages. Empty if none was ready.
-package struct ReceivedMessages: ActionResult, Fielded {
+package struct ReceivedMessages: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 3)
     package var items: [ReceivedMessage] = []
     package var isEmpty: Bool { items.isEmpty }
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.list("items", &items) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.list("items", &items)
+    }
 }
 
 /// Removes a message that has been processed.
@@ -134,14 +136,14 @@ package struct AcknowledgeMessage: AuthorizedAction {
     package var queue = "", receipt = Receipt()
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
-        try f("receipt", &receipt, .any.needed, Receipt.about)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
+        try f("receipt", &receipt, .any.required, Receipt.hint)
     }
 
-    package var permission: Need { Need(.acquire, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> AcknowledgedMessage {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AcknowledgedMessage {
         try state.withMessage(receipt, in: queue) { coordination, queue, message in
             if isPlanted(.acknowledgesNothing) { return AcknowledgedMessage { $0.id = message.id } }
             coordination.erase(receipt.message, message, from: &queue)
@@ -150,42 +152,42 @@ package struct AcknowledgeMessage: AuthorizedAction {
     }
 }
 
-package struct AcknowledgedMessage: ActionResult, Fielded {
+package struct AcknowledgedMessage: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 4)
     package var id = MessageID(0)
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f("id", &id) }
 }
 
 /// Requeues an unprocessed message for redelivery.
-package struct ReturnMessage: AuthorizedAction {
+package struct RequeueMessage: AuthorizedAction {
     package static let code = ActionCode(5, 5)
     package var queue = "", receipt = Receipt(), delay: Int64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
-        try f("receipt", &receipt, .any.needed, Receipt.about)
-        try f("delay", &delay, .span(0...Limits.queueMilliseconds))
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
+        try f("receipt", &receipt, .any.required, Receipt.hint)
+        try f("delay", &delay, .duration(0...Limits.queueMilliseconds))
     }
 
-    package var permission: Need { Need(.acquire, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ReturnedMessage {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> RequeuedMessage {
         let time = state.lastTime
         return try state.withMessage(receipt, in: queue) { coordination, queue, message in
-            let isDead = coordination.giveBack(receipt.message, message, to: &queue, delay: delay, at: time)
-            return ReturnedMessage { ($0.id, $0.isDead) = (message.id, isDead) }
+            let isDead = coordination.requeue(receipt.message, message, to: &queue, delay: delay, at: time)
+            return RequeuedMessage { ($0.id, $0.isDead) = (message.id, isDead) }
         }
     }
 }
 
 /// The result of requeueing. `isDead` means that the message has used all its attempts.
-package struct ReturnedMessage: ActionResult, Fielded {
+package struct RequeuedMessage: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 5)
     package var id = MessageID(0), isDead = false
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
         try f("dead", &isDead)
     }
@@ -197,17 +199,17 @@ package struct ExtendMessage: AuthorizedAction {
     package var queue = "", receipt = Receipt(), visibility: Int64 = 0
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
-        try f("receipt", &receipt, .any.needed, Receipt.about)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
+        try f("receipt", &receipt, .any.required, Receipt.hint)
         try f(
-            "visibility", &visibility, .span(1...Limits.queueMilliseconds).needed,
+            "visibility", &visibility, .duration(1...Limits.queueMilliseconds).required,
             "the new visibility timeout, counted from now")
     }
 
-    package var permission: Need { Need(.acquire, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> ExtendedMessage {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ExtendedMessage {
         try state.withMessage(receipt, in: queue) { coordination, queue, message in
             var message = message
             coordination.extend(receipt.message, &message, of: queue, visibility: visibility)
@@ -217,11 +219,11 @@ package struct ExtendMessage: AuthorizedAction {
 }
 
 /// The message's new visibility timeout in milliseconds.
-package struct ExtendedMessage: ActionResult, Fielded {
+package struct ExtendedMessage: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 6)
     package var id = MessageID(0), visibility: Int64 = 0
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
         try f("visibility_ms", &visibility)
     }
@@ -232,24 +234,24 @@ package struct PurgeQueue: AuthorizedAction {
     package static let code = ActionCode(5, 7)
     package var queue = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
     }
 
-    package var permission: Need { Need(.write, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> PurgedQueue {
-        var queue = try state.demandQueue(queue)
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> PurgedQueue {
+        var queue = try state.requireQueue(queue)
         let count = state.coordination.purge(&queue)
         return PurgedQueue { $0.count = count }
     }
 }
 
-package struct PurgedQueue: ActionResult, Fielded {
+package struct PurgedQueue: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 7)
     package var count = 0
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("deleted_messages", &count)
     }
 }
@@ -258,23 +260,23 @@ package struct DeleteQueue: AuthorizedAction {
     package static let code = ActionCode(5, 8)
     package var queue = ""
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("queue", &queue, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("queue", &queue, .name.required)
     }
 
-    package var permission: Need { Need(.write, .queues, queue) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .queues, queue) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> DeletedQueue {
-        let count = state.coordination.delete(try state.demandQueue(queue))
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> DeletedQueue {
+        let count = state.coordination.delete(try state.requireQueue(queue))
         return DeletedQueue { $0.count = count }
     }
 }
 
-package struct DeletedQueue: ActionResult, Fielded {
+package struct DeletedQueue: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 8)
     package var count = 0
     package init() {}
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("deleted_messages", &count)
     }
 }
@@ -282,30 +284,31 @@ package struct DeletedQueue: ActionResult, Fielded {
 // MARK: - Shared helpers
 
 extension Keyspace {
-    fileprivate func demandQueue(_ name: String) throws(Refusal) -> Queue {
+    fileprivate func requireQueue(_ name: String) throws(Rejection) -> Queue {
         guard let queue = coordination.queue(name) else { throw .queue(.notFound(name)) }
         return queue
     }
 
-    fileprivate mutating func withMessage<Given>(
-        _ receipt: Receipt, in name: String, _ body: (inout Coordination, inout Queue, QueuedMessage) -> Given
-    ) throws(Refusal) -> Given {
-        var queue = try demandQueue(name)
+    fileprivate mutating func withMessage<Output>(
+        _ receipt: Receipt, in name: String,
+        _ body: (inout Coordination, inout Queue, QueuedMessage) -> Output
+    ) throws(Rejection) -> Output {
+        var queue = try requireQueue(name)
         guard let message = coordination.message(receipt, in: queue) else {
             throw .queue(.receiptExpired(receipt))
         }
-        let given = body(&coordination, &queue, message)
+        let output = body(&coordination, &queue, message)
         coordination.set(queue)
-        return given
+        return output
     }
 
     /// Returns the reason that a message cannot be enqueued after `others` more messages, or nil if it can.
-    func refusal(of message: NewMessage, in name: String, after others: Int = 0) -> Refusal? {
+    func rejection(of message: NewMessage, in name: String, after others: Int = 0) -> Rejection? {
         let queue = coordination.queue(name)
         if let queue, let id = message.dedupe, coordination.message(withDedupeID: id, in: queue) != nil {
             return nil
         }
-        if !hasRoom { return .coordination(.full) }
+        if !hasCapacity { return .coordination(.full) }
         let length = queue?.settings.maximumLength ?? QueueSettings().maximumLength
         guard (queue?.count ?? 0) + others >= length else { return nil }
         return .queue(.full(name, length: length))
@@ -314,7 +317,7 @@ extension Keyspace {
     /// Enqueues a message. The caller has already validated it.
     mutating func add(_ message: NewMessage, to name: String) -> EnqueuedMessage {
         var queue =
-            coordination.queue(name) ?? coordination.makeQueue(name, QueueSettings(), at: lastTime)
+            coordination.queue(name) ?? coordination.createQueue(name, QueueSettings(), at: lastTime)
         if let dedupe = message.dedupe, let id = coordination.message(withDedupeID: dedupe, in: queue) {
             return EnqueuedMessage { ($0.id, $0.isNew, $0.revision) = (id, false, revision) }
         }
@@ -323,10 +326,10 @@ extension Keyspace {
         (row.id, row.priority, row.enqueuedAt) = (MessageID(number), message.priority, lastTime)
         row.tick = queue.tick
         if message.timeToLive > 0 {
-            let target = QueueTimer.end(batch: queue.batch, number: number)
-            row.endTimer = coordination.arm(.queue(target), milliseconds: message.timeToLive)
+            let target = QueueTimer.expire(batch: queue.batch, number: number)
+            row.expiryTimer = coordination.arm(.queue(target), milliseconds: message.timeToLive)
         }
-        if let dedupe = message.dedupe { coordination.remember(dedupe, row.id, in: &queue) }
+        if let dedupe = message.dedupe { coordination.recordDedupeID(dedupe, row.id, in: &queue) }
         coordination.insert(number, row, body: message.body, into: &queue, delay: message.delay)
         coordination.set(queue)
         return EnqueuedMessage { ($0.id, $0.revision) = (row.id, revision) }

@@ -7,7 +7,7 @@ extension QueueTimer {
     init(_ code: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         switch code {
         case 20: self = .message(batch: try reader.next(), number: try reader.next())
-        case 21: self = .end(batch: try reader.next(), number: try reader.next())
+        case 21: self = .expire(batch: try reader.next(), number: try reader.next())
         case 22: self = .tick(batch: try reader.next())
         case 23: self = .drop(batch: try reader.next())
         case 24: self = .sweep(batch: try reader.next())
@@ -19,19 +19,19 @@ extension QueueTimer {
     /// Writes the timer's code, 20 to 29, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .message(let batch, let number): writer.form(20, batch, number)
-        case .end(let batch, let number): writer.form(21, batch, number)
-        case .tick(let batch): writer.form(22, batch)
-        case .drop(let batch): writer.form(23, batch)
-        case .sweep(let batch): writer.form(24, batch)
-        case .sweepIDs(let queue): writer.form(25, queue)
+        case .message(let batch, let number): writer.tagged(20, batch, number)
+        case .expire(let batch, let number): writer.tagged(21, batch, number)
+        case .tick(let batch): writer.tagged(22, batch)
+        case .drop(let batch): writer.tagged(23, batch)
+        case .sweep(let batch): writer.tagged(24, batch)
+        case .sweepIDs(let queue): writer.tagged(25, queue)
         }
     }
 }
 
-extension QueueRefusal: Coded {
+extension QueueRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound
         case .receiptExpired, .notEmpty: .conflict
@@ -41,10 +41,10 @@ extension QueueRefusal: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let name): writer.form(1, name)
-        case .receiptExpired(let receipt): writer.form(2, receipt)
-        case .full(let name, let length): writer.form(3, name, length)
-        case .notEmpty(let name): writer.form(4, name)
+        case .notFound(let name): writer.tagged(1, name)
+        case .receiptExpired(let receipt): writer.tagged(2, receipt)
+        case .full(let name, let length): writer.tagged(3, name, length)
+        case .notEmpty(let name): writer.tagged(4, name)
         }
     }
 
@@ -59,8 +59,8 @@ extension QueueRefusal: Coded {
     }
 }
 
-extension Refusal {
-    static func queue(_ refusal: QueueRefusal) -> Refusal { .coordination(.queue(refusal)) }
+extension Rejection {
+    static func queue(_ rejection: QueueRejection) -> Rejection { .coordination(.queue(rejection)) }
 }
 
 // MARK: - Reads
@@ -70,7 +70,7 @@ extension Keyspace {
 
     /// Returns queues in name order, starting after `cursor`.
     package func queues(after cursor: String? = nil, limit: Int) -> [Queue] {
-        coordination.things(.queue, after: cursor, limit: limit)
+        coordination.resources(.queue, after: cursor, limit: limit)
     }
 
     /// Returns the next messages that would be delivered, up to `limit` and about ``Limits/receiveBytes``.
@@ -83,7 +83,7 @@ extension Keyspace {
             let body = coordination.bytes(.body(queue, number)) ?? []
             bytes += body.count
             if !messages.isEmpty, bytes > Limits.receiveBytes { break }
-            messages.append(message.shown(body: body, receipt: nil))
+            messages.append(message.received(body: body, receipt: nil))
         }
         return messages
     }

@@ -27,12 +27,12 @@ extension RowKey {
     }
 
     /// Returns the prefix of the in-flight messages that a request received.
-    static func handouts(_ request: RequestID) -> RowKey {
-        RowKey(.handout, request.high).followed(by: request.low)
+    static func inFlightMessages(_ request: RequestID) -> RowKey {
+        RowKey(.inFlightMessage, request.high).followed(by: request.low)
     }
 
-    static func handout(_ request: RequestID, _ batch: UInt64, _ number: UInt64) -> RowKey {
-        handouts(request).followed(by: batch).followed(by: number)
+    static func inFlightMessage(_ request: RequestID, _ batch: UInt64, _ number: UInt64) -> RowKey {
+        inFlightMessages(request).followed(by: batch).followed(by: number)
     }
 
     func followed(by number: UInt64) -> RowKey {
@@ -43,11 +43,11 @@ extension RowKey {
 }
 
 extension QueuedMessage {
-    func shown(body: [UInt8], receipt: Receipt?) -> ReceivedMessage {
-        var shown = ReceivedMessage()
-        (shown.id, shown.receipt, shown.body, shown.attempt) = (id, receipt, body, attempts)
-        (shown.enqueuedAt, shown.priority, shown.source) = (enqueuedAt, priority, source)
-        return shown
+    func received(body: [UInt8], receipt: Receipt?) -> ReceivedMessage {
+        var received = ReceivedMessage()
+        (received.id, received.receipt, received.body, received.attempt) = (id, receipt, body, attempts)
+        (received.enqueuedAt, received.priority, received.source) = (enqueuedAt, priority, source)
+        return received
     }
 }
 
@@ -61,7 +61,7 @@ extension Coordination {
 
     mutating func set(_ queue: Queue) { set(RowKey(.queue, queue.name), queue) }
 
-    mutating func makeQueue(_ name: String, _ settings: QueueSettings, at time: WallTime) -> Queue {
+    mutating func createQueue(_ name: String, _ settings: QueueSettings, at time: WallTime) -> Queue {
         var queue = Queue()
         (queue.name, queue.settings, queue.createdAt) = (name, settings, time)
         (queue.number, queue.batch) = (nextNumber(), nextNumber())
@@ -88,13 +88,13 @@ extension Coordination {
         _ number: UInt64, _ message: QueuedMessage, body: [UInt8], into queue: inout Queue, delay: Int64
     ) {
         set(.body(queue, number), bytes: body)
-        place(number, message, in: &queue, delay: delay)
+        schedule(number, message, in: &queue, delay: delay)
         startTicks(of: &queue)
     }
 
     /// Makes a message ready, immediately or after a delay. It must not currently be ready, delayed or in
     /// flight.
-    private mutating func place(
+    private mutating func schedule(
         _ number: UInt64, _ message: QueuedMessage, in queue: inout Queue, delay: Int64
     ) {
         var message = message
@@ -106,14 +106,14 @@ extension Coordination {
             message.state = .ready
             queue.ready += 1
             set(.ready(queue, number, message))
-            let changed = News.changed(RowKey(.queue, queue.name))
-            if news.last != changed { news.append(changed) }
+            let changed = Notification.changed(RowKey(.queue, queue.name))
+            if notifications.last != changed { notifications.append(changed) }
         }
         set(.message(queue, number), message)
     }
 
     /// Removes the index entry, timer and count of a message's current state. Its row is not updated.
-    private mutating func displace(_ number: UInt64, _ message: QueuedMessage, in queue: inout Queue) {
+    private mutating func unschedule(_ number: UInt64, _ message: QueuedMessage, in queue: inout Queue) {
         switch message.state {
         case .ready:
             queue.ready -= 1
@@ -124,15 +124,15 @@ extension Coordination {
             queue.delayed -= 1
         case .inFlight(_, let timer, let request, _):
             disarm(timer)
-            forget(request, queue.batch, number)
+            untrackDelivery(request, queue.batch, number)
             queue.inFlight -= 1
         }
     }
 
     /// Removes a message. The caller stores the queue.
     mutating func erase(_ number: UInt64, _ message: QueuedMessage, from queue: inout Queue) {
-        displace(number, message, in: &queue)
-        disarm(message.endTimer)
+        unschedule(number, message, in: &queue)
+        disarm(message.expiryTimer)
         remove(.message(queue, number))
         remove(.body(queue, number))
         if queue.count == 0 { stopTicks(of: &queue) }
@@ -152,7 +152,7 @@ extension Coordination {
             let body = bytes(.body(queue, number)) ?? []
             byteCount += body.count
             if !messages.isEmpty, byteCount > Limits.receiveBytes { break }
-            displace(number, message, in: &queue)
+            unschedule(number, message, in: &queue)
             message.attempts = message.attempts == .max ? .max : message.attempts + 1
             let receipt = Receipt(message: number, number: nextNumber())
             var milliseconds = visibility ?? queue.settings.visibility
@@ -160,12 +160,12 @@ extension Coordination {
             let timer = arm(.queue(.message(batch: queue.batch, number: number)), milliseconds: milliseconds)
             message.state = .inFlight(receipt: receipt.number, timer: timer, request: id, consumer: consumer)
             queue.inFlight += 1
-            set(.handout(id, queue.batch, number))
+            set(.inFlightMessage(id, queue.batch, number))
             set(.message(queue, number), message)
-            messages.append(message.shown(body: body, receipt: receipt))
+            messages.append(message.received(body: body, receipt: receipt))
         }
         guard !messages.isEmpty else { return [] }
-        note(id, in: .handouts(id))
+        trackRequest(id, in: .inFlightMessages(id))
         set(queue)
         return messages
     }
@@ -184,22 +184,22 @@ extension Coordination {
 
     /// Requeues an in-flight message. Returns true if it has used all its attempts. The caller stores the
     /// queue.
-    mutating func giveBack(
+    mutating func requeue(
         _ number: UInt64, _ message: QueuedMessage, to queue: inout Queue, delay: Int64, at time: WallTime
     ) -> Bool {
-        let most = queue.settings.maximumAttempts
-        if most > 0, message.attempts >= most {
-            bury(number, message, of: &queue, at: time)
+        let maximum = queue.settings.maximumAttempts
+        if maximum > 0, message.attempts >= maximum {
+            deadLetter(number, message, of: &queue, at: time)
             return true
         }
-        displace(number, message, in: &queue)
-        place(number, message, in: &queue, delay: delay)
+        unschedule(number, message, in: &queue)
+        schedule(number, message, in: &queue, delay: delay)
         return false
     }
 
     /// Moves a message to the dead-letter queue. That queue's length limit is ignored, so the message is not
     /// lost.
-    private mutating func bury(
+    private mutating func deadLetter(
         _ number: UInt64, _ message: QueuedMessage, of queue: inout Queue, at time: WallTime
     ) {
         queue.dead += 1
@@ -210,32 +210,32 @@ extension Coordination {
             queue.dropped += 1
             return
         }
-        var grave = self.queue(name) ?? makeQueue(name, QueueSettings(), at: time)
+        var deadLetterQueue = self.queue(name) ?? createQueue(name, QueueSettings(), at: time)
         var dead = message
-        (dead.attempts, dead.tick, dead.endTimer, dead.source) = (0, grave.tick, 0, queue.name)
-        insert(nextNumber(), dead, body: body, into: &grave, delay: 0)
-        set(grave)
+        (dead.attempts, dead.tick, dead.expiryTimer, dead.source) = (0, deadLetterQueue.tick, 0, queue.name)
+        insert(nextNumber(), dead, body: body, into: &deadLetterQueue, delay: 0)
+        set(deadLetterQueue)
     }
 
     /// Removes the record that a request has this message in flight.
-    private mutating func forget(_ request: RequestID, _ batch: UInt64, _ number: UInt64) {
-        remove(.handout(request, batch, number))
-        if first(.handouts(request)) == nil { forget(request) }
+    private mutating func untrackDelivery(_ request: RequestID, _ batch: UInt64, _ number: UInt64) {
+        remove(.inFlightMessage(request, batch, number))
+        if first(.inFlightMessages(request)) == nil { untrackRequest(request) }
     }
 
     /// Requeues the messages of a receive whose response never reached the client, without counting the
     /// attempt.
-    mutating func abandonReceive(_ handouts: RowKey) -> Bool {
+    mutating func abandonReceive(_ inFlightMessages: RowKey) -> Bool {
         var count = 0
-        for key in keys(handouts) {
+        for key in keys(inFlightMessages) {
             let number = key.lastNumber
             let batch = RowKey(bytes: Array(key.bytes.dropLast(8))).lastNumber
             guard var queue = queue(ofBatch: batch), var message = message(number, in: queue) else {
                 continue
             }
-            displace(number, message, in: &queue)
+            unschedule(number, message, in: &queue)
             message.attempts -= 1
-            place(number, message, in: &queue, delay: 0)
+            schedule(number, message, in: &queue, delay: 0)
             set(queue)
             count += 1
         }
@@ -250,7 +250,7 @@ extension Coordination {
     }
 
     /// Stores a dedupe id, and evicts the oldest if there are too many.
-    mutating func remember(_ dedupe: String, _ id: MessageID, in queue: inout Queue) {
+    mutating func recordDedupeID(_ dedupe: String, _ id: MessageID, in queue: inout Queue) {
         set(.dedupe(queue, dedupe), bytes: RowKey(.messageID, id.number).bytes)
         set(RowKey(.dedupeOrder, queue.number).followed(by: id.number), bytes: Array(dedupe.utf8))
         queue.idCount += 1
@@ -285,7 +285,7 @@ extension Coordination {
 
     /// Drops the messages that have been queued for a full retention period after the tick in which they
     /// arrived. Stores the queue.
-    private mutating func dropOld(of queue: inout Queue) {
+    private mutating func dropExpired(of queue: inout Queue) {
         let keys = keys(.messages(queue), limit: Limits.sweepCount)
         var count = 0
         for key in keys {
@@ -308,7 +308,7 @@ extension Coordination {
     mutating func purge(_ queue: inout Queue) -> Int {
         let count = queue.count
         guard count > 0 else { return 0 }
-        giveUpBatch(of: &queue)
+        discardBatch(of: &queue)
         queue.batch = nextNumber()
         set(RowKey(.queueBatch, queue.batch), bytes: Array(queue.name.utf8))
         set(queue)
@@ -319,14 +319,14 @@ extension Coordination {
     mutating func delete(_ queue: Queue) -> Int {
         var queue = queue
         let count = queue.count
-        giveUpBatch(of: &queue)
+        discardBatch(of: &queue)
         remove(RowKey(.queue, queue.name))
-        news.append(.changed(RowKey(.queue, queue.name)))
+        notifications.append(.changed(RowKey(.queue, queue.name)))
         sweepIDs(ofQueue: queue.number)
         return count
     }
 
-    private mutating func giveUpBatch(of queue: inout Queue) {
+    private mutating func discardBatch(of queue: inout Queue) {
         stopTicks(of: &queue)
         (queue.ready, queue.inFlight, queue.delayed) = (0, 0, 0)
         remove(RowKey(.queueBatch, queue.batch))
@@ -335,35 +335,35 @@ extension Coordination {
 
     /// Removes rows of a discarded batch, and schedules a later command if more remain.
     private mutating func sweep(_ batch: UInt64) {
-        var left = Limits.sweepCount
+        var remaining = Limits.sweepCount
         for kind in [RowKind.readyMessage, .messageBody, .message] {
-            for key in keys(RowKey(kind, batch), limit: left) {
+            for key in keys(RowKey(kind, batch), limit: remaining) {
                 if kind == .message, let message = value(key, as: QueuedMessage.self) {
-                    disarm(message.endTimer)
+                    disarm(message.expiryTimer)
                     switch message.state {
                     case .ready: break
                     case .delayed(let timer): disarm(timer)
                     case .inFlight(_, let timer, let request, _):
                         disarm(timer)
-                        forget(request, batch, key.lastNumber)
+                        untrackDelivery(request, batch, key.lastNumber)
                     }
                 }
                 remove(key)
-                left -= 1
+                remaining -= 1
             }
         }
-        if left == 0 { _ = arm(.queue(.sweep(batch: batch)), milliseconds: 1) }
+        if remaining == 0 { _ = arm(.queue(.sweep(batch: batch)), milliseconds: 1) }
     }
 
     private mutating func sweepIDs(ofQueue number: UInt64) {
-        var left = Limits.sweepCount
+        var remaining = Limits.sweepCount
         for kind in [RowKind.messageID, .dedupeOrder] {
-            for key in keys(RowKey(kind, number), limit: left) {
+            for key in keys(RowKey(kind, number), limit: remaining) {
                 remove(key)
-                left -= 1
+                remaining -= 1
             }
         }
-        if left == 0 { _ = arm(.queue(.sweepIDs(queue: number)), milliseconds: 1) }
+        if remaining == 0 { _ = arm(.queue(.sweepIDs(queue: number)), milliseconds: 1) }
     }
 
     // MARK: - Timers
@@ -374,13 +374,13 @@ extension Coordination {
         case .message(let batch, let number):
             guard var queue = queue(ofBatch: batch), let message = message(number, in: queue) else { return }
             if case .inFlight = message.state {
-                _ = giveBack(number, message, to: &queue, delay: 0, at: time)
+                _ = requeue(number, message, to: &queue, delay: 0, at: time)
             } else {
-                displace(number, message, in: &queue)
-                place(number, message, in: &queue, delay: 0)
+                unschedule(number, message, in: &queue)
+                schedule(number, message, in: &queue, delay: 0)
             }
             set(queue)
-        case .end(let batch, let number):
+        case .expire(let batch, let number):
             guard var queue = queue(ofBatch: batch), let message = message(number, in: queue) else { return }
             erase(number, message, from: &queue)
             queue.expired += 1
@@ -389,11 +389,11 @@ extension Coordination {
             guard var queue = queue(ofBatch: batch) else { return }
             (queue.tick, queue.tickTimer) = (queue.tick + 1, 0)
             startTicks(of: &queue)
-            dropOld(of: &queue)
+            dropExpired(of: &queue)
         case .drop(let batch):
             guard var queue = queue(ofBatch: batch) else { return }
             queue.dropTimer = 0
-            dropOld(of: &queue)
+            dropExpired(of: &queue)
         case .sweep(let batch): sweep(batch)
         case .sweepIDs(let queue): sweepIDs(ofQueue: queue)
         }

@@ -7,9 +7,9 @@ package import Primitives
 // or removes that number. The old messages disappear immediately, and their rows are removed incrementally.
 
 /// A queue's configuration. Durations are in milliseconds.
-package struct QueueSettings: Fielded, Equatable {
+package struct QueueSettings: FieldCodable, Equatable {
     /// The delivery order.
-    package enum Order: UInt8, WordValue {
+    package enum Order: UInt8, StringEnumValue {
         case fifo = 1
         /// Higher priorities first, and FIFO within one priority.
         case priority = 2
@@ -24,9 +24,9 @@ package struct QueueSettings: Fielded, Equatable {
     package var order = Order.fifo
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         let span = Limits.queueMilliseconds
-        try f("visibility_ms", &visibility, .span(1...span), "How long a received message is hidden")
+        try f("visibility_ms", &visibility, .duration(1...span), "How long a received message is hidden")
         try f(
             "max_attempts", &maximumAttempts, .number(0...1_000_000),
             "Deliveries before a message is dead-lettered; 0: unlimited")
@@ -34,13 +34,13 @@ package struct QueueSettings: Fielded, Equatable {
         try f(
             "max_length", &maximumLength, .number(1...Int64(Limits.queueLength)),
             "The maximum number of messages")
-        try f("retention_ms", &retention, .span(0...span), "Older messages are dropped; 0: never")
+        try f("retention_ms", &retention, .duration(0...span), "Older messages are dropped; 0: never")
         try f("order", &order, .any, "The order in which messages are delivered")
     }
 }
 
 /// A message to be enqueued.
-public struct NewMessage: Fielded, Equatable {
+public struct NewMessage: FieldCodable, Equatable {
     package var body: [UInt8] = []
     /// Higher priorities are delivered first, if the queue is ordered by priority.
     package var priority: UInt8 = 0
@@ -52,22 +52,22 @@ public struct NewMessage: Fielded, Equatable {
     package var dedupe: String?
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("body", &body, .bytes(0...Limits.messageBytes), "a message")
         try f("priority", &priority, .number(0...255))
-        try f("delay", &delay, .span(0...Limits.queueMilliseconds))
-        try f("ttl", &timeToLive, .span(1...Limits.queueMilliseconds))
+        try f("delay", &delay, .duration(0...Limits.queueMilliseconds))
+        try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds))
         try f("dedupe", &dedupe, .bytes(1...Limits.dedupeBytes))
     }
 }
 
 /// The handle of a received message. It is valid until the visibility timeout ends.
-public struct Receipt: Hashable, Fielded, TextValue {
+public struct Receipt: Hashable, FieldCodable, TextValue {
     /// The message's number in its queue.
     package var message: UInt64 = 0
     /// A number that changes with each delivery.
     package var number: UInt64 = 0
-    package static let about: String = "the Parley-Receipt header that came with the message"
+    package static let hint: String = "the Parley-Receipt header that came with the message"
 
     package init() {}
     package init(message: UInt64, number: UInt64) { (self.message, self.number) = (message, number) }
@@ -85,14 +85,14 @@ public struct Receipt: Hashable, Fielded, TextValue {
     /// Both numbers in base 36, as in `2k-3z`.
     public var description: String { String(message, radix: 36) + "-" + String(number, radix: 36) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&message)
         try f.hidden(&number)
     }
 }
 
 /// The reason that a queue command was rejected.
-public enum QueueRefusal: Sendable, Equatable {
+public enum QueueRejection: Sendable, Equatable {
     /// There is no queue with this name.
     case notFound(String)
     /// The receipt's message was acknowledged, dropped or requeued, or its visibility timeout has ended.
@@ -121,7 +121,7 @@ package struct MessageID: Hashable, TextValue {
 }
 
 /// A message as it is returned by a receive or peek.
-package struct ReceivedMessage: Fielded, Equatable {
+package struct ReceivedMessage: FieldCodable, Equatable {
     package var id = MessageID(0)
     /// The receipt, or nil for a peek.
     package var receipt: Receipt?
@@ -134,7 +134,7 @@ package struct ReceivedMessage: Fielded, Equatable {
     package var source: String?
     package init() {}
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
         try f("receipt", &receipt)
         try f("body", &body)
@@ -146,7 +146,7 @@ package struct ReceivedMessage: Fielded, Equatable {
 }
 
 /// The stored state of a queue.
-package struct Queue: Fielded, Equatable, Coded {
+package struct Queue: FieldCodable, Equatable, BinaryCodable {
     package internal(set) var name = "", settings = QueueSettings()
     /// The number of messages in each state.
     package internal(set) var ready = 0, inFlight = 0, delayed = 0
@@ -172,7 +172,7 @@ package struct Queue: Fielded, Equatable, Coded {
     /// The total number of messages.
     package var count: Int { ready + inFlight + delayed }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&name)
         try settings.fields(&f)
         try f.hidden(&ready)
@@ -193,7 +193,7 @@ package struct Queue: Fielded, Equatable, Coded {
 }
 
 /// A message's row. The body is in a separate row that is never rewritten.
-struct QueuedMessage: Fielded, Equatable, Coded {
+struct QueuedMessage: FieldCodable, Equatable, BinaryCodable {
     enum State: Sendable, Equatable {
         case ready
         case delayed(timer: UInt64)
@@ -208,28 +208,28 @@ struct QueuedMessage: Fielded, Equatable, Coded {
     /// The queue's tick when the message arrived.
     var tick: UInt64 = 0
     /// The time-to-live timer, or zero if there is none.
-    var endTimer: UInt64 = 0
+    var expiryTimer: UInt64 = 0
     var source: String?
 
-    mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f.hidden(&state)
         try f.hidden(&priority)
         try f.hidden(&attempts)
         try f.hidden(&enqueuedAt)
         try f.hidden(&tick)
-        try f.hidden(&endTimer)
+        try f.hidden(&expiryTimer)
         try f.hidden(&source)
     }
 }
 
-extension QueuedMessage.State: Coded {
+extension QueuedMessage.State: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
         case .ready: writer.byte(1)
-        case .delayed(let timer): writer.form(2, timer)
+        case .delayed(let timer): writer.tagged(2, timer)
         case .inFlight(let receipt, let timer, let request, let consumer):
-            writer.form(3, receipt, timer, request, consumer)
+            writer.tagged(3, receipt, timer, request, consumer)
         }
     }
 
@@ -251,7 +251,7 @@ enum QueueTimer: Equatable, Sendable {
     /// A message's delay or visibility timeout ends.
     case message(batch: UInt64, number: UInt64)
     /// A message's time to live expires.
-    case end(batch: UInt64, number: UInt64)
+    case expire(batch: UInt64, number: UInt64)
     /// A sixteenth of the retention period has passed.
     case tick(batch: UInt64)
     /// Continues dropping old messages where the previous command stopped.
@@ -264,7 +264,7 @@ enum QueueTimer: Equatable, Sendable {
 
 extension Limits {
     /// Returns whether a dedupe id is valid: 1 to ``dedupeBytes`` bytes.
-    public static func isDedupeID(_ id: String) -> Bool { 1...dedupeBytes ~= id.utf8.count }
+    public static func isValidDedupeID(_ id: String) -> Bool { 1...dedupeBytes ~= id.utf8.count }
     /// The maximum size of a message in bytes.
     public static let messageBytes = 256 << 10
     /// The maximum length of a dedupe id in bytes.

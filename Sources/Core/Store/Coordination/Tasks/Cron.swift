@@ -39,13 +39,13 @@ public struct Cron: Sendable, Equatable {
     }
 
     /// An error in parsing a cron expression.
-    public enum Mistake: Error, Equatable, Sendable {
+    public enum CronParseError: Error, Equatable, Sendable {
         /// The expression has this number of fields instead of five.
         case fieldCount(Int)
         /// A field is invalid for the given reason.
         case field(Field, String)
         /// The `@` shorthand is unknown.
-        case word(String)
+        case unknownShorthand(String)
         /// No date matches, as with 30 February.
         case neverFires
     }
@@ -55,22 +55,22 @@ public struct Cron: Sendable, Equatable {
     /// The matching values of each field, as a bit set.
     private let sets: [UInt64]
     /// Whether a day needs to match only one of the two day fields.
-    private let takesEitherDay: Bool
+    private let matchesEitherDay: Bool
 
-    private static let words = [
+    private static let shorthands = [
         "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *", "@monthly": "0 0 1 * *", "@weekly": "0 0 * * 0",
         "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@hourly": "0 * * * *",
     ]
 
     /// A placeholder that never fires, for the decoder to overwrite.
-    init() { (text, sets, takesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
+    init() { (text, sets, matchesEitherDay) = ("", Field.allCases.map { _ in 0 }, false) }
 
     /// Parses five fields, or a shorthand such as `@daily`.
-    public init(_ text: String) throws(Mistake) {
+    public init(_ text: String) throws(CronParseError) {
         var fields = text
         if text.hasPrefix("@") {
-            guard let meant = Self.words[text.lowercased()] else { throw .word(text) }
-            fields = meant
+            guard let expansion = Self.shorthands[text.lowercased()] else { throw .unknownShorthand(text) }
+            fields = expansion
         }
         let parts = fields.split { $0 == " " || $0 == "\t" }
         guard parts.count == Field.allCases.count else { throw .fieldCount(parts.count) }
@@ -78,11 +78,11 @@ public struct Cron: Sendable, Equatable {
         for (field, part) in zip(Field.allCases, parts) { sets.append(try Self.set(part, field)) }
         self.text = text
         self.sets = sets
-        takesEitherDay = !parts[2].contains("*") && !parts[4].contains("*")
-        guard fires else { throw .neverFires }
+        matchesEitherDay = !parts[2].contains("*") && !parts[4].contains("*")
+        guard canFire else { throw .neverFires }
     }
 
-    private static func set(_ text: Substring, _ field: Field) throws(Mistake) -> UInt64 {
+    private static func set(_ text: Substring, _ field: Field) throws(CronParseError) -> UInt64 {
         var set: UInt64 = 0
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             let halves = part.split(separator: "/", maxSplits: 1, omittingEmptySubsequences: false)
@@ -106,7 +106,7 @@ public struct Cron: Sendable, Equatable {
         return set
     }
 
-    private static func range(_ text: Substring, _ field: Field) throws(Mistake) -> ClosedRange<Int> {
+    private static func range(_ text: Substring, _ field: Field) throws(CronParseError) -> ClosedRange<Int> {
         if text == "*" { return field == .weekday ? 0...6 : field.range }
         let ends = text.split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
         let first = try value(ends[0], field)
@@ -118,9 +118,9 @@ public struct Cron: Sendable, Equatable {
         return first...last
     }
 
-    private static func value(_ text: Substring, _ field: Field) throws(Mistake) -> Int {
-        let place = field.names.firstIndex(of: text.lowercased())
-        let number = place.map { $0 + field.range.lowerBound } ?? number(text)
+    private static func value(_ text: Substring, _ field: Field) throws(CronParseError) -> Int {
+        let index = field.names.firstIndex(of: text.lowercased())
+        let number = index.map { $0 + field.range.lowerBound } ?? number(text)
         guard let number, field.range.contains(number) else {
             let names = field.names.isEmpty ? "" : " or one of \(field.names.joined(separator: ", "))"
             throw .field(
@@ -139,17 +139,17 @@ public struct Cron: Sendable, Equatable {
 
     // MARK: - Times
 
-    private func has(_ number: Int, _ field: Field) -> Bool {
-        let place = Field.allCases.firstIndex(of: field) ?? 0
-        return sets[place] & 1 << UInt64(number) != 0
+    private func matches(_ number: Int, _ field: Field) -> Bool {
+        let index = Field.allCases.firstIndex(of: field) ?? 0
+        return sets[index] & 1 << UInt64(number) != 0
     }
 
     /// Whether any date matches. The weekday can be ignored: every date falls on each weekday within a few
     /// years, and 29 February within 40.
-    private var fires: Bool {
-        takesEitherDay
+    private var canFire: Bool {
+        matchesEitherDay
             || (1...12).contains { month in
-                has(month, .month) && (1...Self.longest(month)).contains { has($0, .day) }
+                matches(month, .month) && (1...Self.maxDays(month)).contains { matches($0, .day) }
             }
     }
 
@@ -161,7 +161,7 @@ public struct Cron: Sendable, Equatable {
         while true {
             let date = WallTime(milliseconds: Int64(day) * 86_400_000).civil
             if date.year > 9_999 { return nil }
-            if has(date.month, .month), isDay(date), let minute = self.minute(from: minute) {
+            if matches(date.month, .month), matchesDay(date), let minute = self.minute(from: minute) {
                 return WallTime(milliseconds: Int64(day * 1_440 + minute) * 60_000)
             }
             day += 1
@@ -169,14 +169,14 @@ public struct Cron: Sendable, Equatable {
         }
     }
 
-    private func isDay(_ date: WallTime.Civil) -> Bool {
-        let (day, weekday) = (has(date.day, .day), has(date.weekday, .weekday))
-        return takesEitherDay ? day || weekday : day && weekday
+    private func matchesDay(_ date: WallTime.CalendarComponents) -> Bool {
+        let (day, weekday) = (matches(date.day, .day), matches(date.weekday, .weekday))
+        return matchesEitherDay ? day || weekday : day && weekday
     }
 
     /// Returns the first matching minute of a day at or after `start`.
     private func minute(from start: Int) -> Int? {
-        for hour in start / 60..<24 where has(hour, .hour) {
+        for hour in start / 60..<24 where matches(hour, .hour) {
             let minutes = sets[0] & ~0 << UInt64(hour == start / 60 ? start % 60 : 0)
             if minutes != 0 { return hour * 60 + minutes.trailingZeroBitCount }
         }
@@ -184,7 +184,7 @@ public struct Cron: Sendable, Equatable {
     }
 
     /// Returns the maximum number of days in a month.
-    private static func longest(_ month: Int) -> Int {
+    private static func maxDays(_ month: Int) -> Int {
         switch month {
         case 2: 29
         case 4, 6, 9, 11: 30
@@ -201,7 +201,7 @@ extension Limits {
 // MARK: - Binary encoding
 
 // The parsed fields are stored with the text, so that all releases compute the same times.
-extension Cron: Coded {
+extension Cron: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         text = try reader.string()
         var sets: [UInt64] = []
@@ -211,13 +211,13 @@ extension Cron: Coded {
             sets.append(set)
         }
         self.sets = sets
-        takesEitherDay = try reader.bool()
-        guard text.utf8.count <= Limits.cronBytes, fires else { throw .malformed }
+        matchesEitherDay = try reader.bool()
+        guard text.utf8.count <= Limits.cronBytes, canFire else { throw .malformed }
     }
 
     package func encode(into writer: inout ByteWriter) {
         writer.string(text)
         for set in sets { writer.varint(set) }
-        writer.bool(takesEitherDay)
+        writer.bool(matchesEitherDay)
     }
 }

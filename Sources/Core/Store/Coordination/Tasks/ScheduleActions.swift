@@ -5,28 +5,28 @@ package import Primitives
 /// Creates or changes a schedule. If its cron expression is unchanged it keeps its next due time, so that a
 /// run that is due right now is not skipped.
 package struct PutSchedule: TaskAction {
-    package static let code = ActionCode(8, 21), needsRoom = true
+    package static let code = ActionCode(8, 21), consumesSpace = true
     package var name = "", plan = SchedulePlan(Cron(), NewTask(kind: ""))
     package init() {}
     package init(_ name: String, _ plan: SchedulePlan) { (self.name, self.plan) = (name, plan) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("schedule", &name, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.required)
         try f.hidden(&plan)
     }
 
-    package var permission: Need { Need(.write, .schedules, name) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
     /// The schedule will add tasks on behalf of the caller.
-    package func needs(in _: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [permission, AddTask(plan.task).permission]
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         let (known, time) = (state.coordination.schedule(name), state.lastTime)
         let isSame = known?.plan.times == plan.times
         guard let next = isSame ? known?.next : plan.times.next(after: time) else { throw .task(.neverFires) }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         guard known != nil || state.coordination.count(RowKey(.schedule)) < Limits.schedules else {
             throw .task(.tooManySchedules(Limits.schedules))
         }
@@ -45,13 +45,13 @@ package struct DeleteSchedule: TaskAction {
     package init() {}
     package init(_ name: String) { self.name = name }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("schedule", &name, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("schedule", &name, .name.required)
     }
 
-    package var permission: Need { Need(.write, .schedules, name) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         guard let schedule = state.coordination.schedule(name) else { throw .task(.scheduleNotFound(name)) }
         let time = state.lastTime
         state.coordination.remove(schedule)

@@ -92,43 +92,43 @@ extension Coordination {
     }
 
     /// Restarts the shared schedule timer, or stops it if there are no schedules.
-    mutating func armSchedules(at time: WallTime, least: Int64 = 1) {
+    mutating func armSchedules(at time: WallTime, minDelay: Int64 = 1) {
         let row = RowKey(.scheduleTimer)
         if let timer = value(row, as: ScheduleTimer.self) { disarm(timer.number) }
         guard let next = nextSchedule else {
             remove(row)
             return
         }
-        let left = min(max(next.time - time.milliseconds, least), Limits.scheduleMilliseconds)
-        let number = arm(.schedules, milliseconds: left)
+        let delay = min(max(next.time - time.milliseconds, minDelay), Limits.scheduleMilliseconds)
+        let number = arm(.schedules, milliseconds: delay)
         set(row, ScheduleTimer(number: number))
-        news.append(.dated(number, WallTime(milliseconds: next.time), isExact: false))
+        notifications.append(.deadline(number, WallTime(milliseconds: next.time), isExact: false))
     }
 }
 
 extension Coordination {
     /// Recomputes the due times after the log time was set back by `error` milliseconds to `time`. A run that
     /// already happened early is not repeated, unless the schedule missed other runs in between.
-    mutating func turnBackSchedules(to time: WallTime, by error: Int64) {
+    mutating func rewindSchedules(to time: WallTime, by error: Int64) {
         var schedules: [Schedule] = []
         forEach(RowKey(.schedule)) { _, value in
             schedules.append(Self.decode(value))
             return true
         }
-        for known in schedules {
-            var schedule = known
-            if var next = known.plan.times.next(after: time), next < known.next {
-                if let last = known.last, next <= last.time,
-                    let following = known.plan.times.next(after: next), following > last.time
+        for existing in schedules {
+            var schedule = existing
+            if var next = existing.plan.times.next(after: time), next < existing.next {
+                if let last = existing.last, next <= last.time,
+                    let following = existing.plan.times.next(after: next), following > last.time
                 {
                     next = following
                 }
                 schedule.next = next
             }
-            schedule.last = known.last.map {
-                .init(task: $0.task, time: $0.time.turnedBack(to: time, by: error))
+            schedule.last = existing.last.map {
+                .init(task: $0.task, time: $0.time.rewound(to: time, by: error))
             }
-            if schedule != known { set(schedule) }
+            if schedule != existing { set(schedule) }
         }
         armSchedules(at: time)
     }
@@ -143,8 +143,8 @@ extension Keyspace {
             fire(schedule)
             count += 1
         }
-        let least = count == 0 ? Limits.earlyScheduleMilliseconds : 1
-        coordination.armSchedules(at: lastTime, least: least)
+        let minDelay = count == 0 ? Limits.earlyScheduleMilliseconds : 1
+        coordination.armSchedules(at: lastTime, minDelay: minDelay)
     }
 
     private mutating func fire(_ due: Schedule) {
@@ -157,7 +157,7 @@ extension Keyspace {
         // These tasks bypass the nodes' admission control, so the state machine must check for full memory
         // itself.
         if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
-            case .added(let id, _, _)? = try? AddTask(schedule.plan.task).carryOut(in: &self, for: .none)
+            case .added(let id, _, _)? = try? AddTask(schedule.plan.task).apply(in: &self, for: .none)
         {
             schedule.last = Schedule.Added(task: id, time: lastTime)
         } else {
@@ -183,7 +183,7 @@ extension Keyspace {
 
 // MARK: - Binary encoding
 
-extension SchedulePlan: Coded {
+extension SchedulePlan: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         times = try Cron(reading: &reader)
         task = try NewTask(reading: &reader)
@@ -198,7 +198,7 @@ extension SchedulePlan: Coded {
     }
 }
 
-extension Schedule: Coded {
+extension Schedule: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         plan = try SchedulePlan(reading: &reader)
@@ -223,7 +223,7 @@ extension Schedule: Coded {
 }
 
 /// The timer that all schedules share.
-private struct ScheduleTimer: Coded {
+private struct ScheduleTimer: BinaryCodable {
     var number: UInt64
 
     init(number: UInt64) { self.number = number }

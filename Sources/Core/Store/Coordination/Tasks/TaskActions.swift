@@ -11,7 +11,7 @@ enum TaskActions {
 }
 
 /// An action on tasks, workers or schedules.
-package protocol TaskAction: AuthorizedAction where Given == TaskOutcome {}
+package protocol TaskAction: AuthorizedAction where Output == TaskOutcome {}
 
 extension TaskOutcome: ActionResult {
     package static let code = ActionCode(8)
@@ -29,30 +29,32 @@ extension TaskOutcome: ActionResult {
 
 /// Adds a task, unless its dedupe id is known.
 package struct AddTask: TaskAction {
-    package static let code = ActionCode(8, 1), needsRoom = true
+    package static let code = ActionCode(8, 1), consumesSpace = true
     package var task = NewTask(kind: "")
     package init() {}
     package init(_ task: NewTask) { self.task = task }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&task) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&task) }
 
-    package var permission: Need { Need(.write, .tasks, task.kind) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .tasks, task.kind) }
 
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
-        [permission] + dependencyPermissions(in: state, by: judge)
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        [permission] + dependencyPermissions(in: state, by: authorizer)
     }
 
     /// A dependency reveals the state of its task, so the caller must be allowed to read or write that task.
-    fileprivate func dependencyPermissions(in state: Keyspace, by judge: Judge) -> [Need] {
-        guard judge.knowsOwners else { return [] }
+    fileprivate func dependencyPermissions(in state: Keyspace, by authorizer: Authorizer)
+        -> [RequiredPermission]
+    {
+        guard authorizer.checksOwners else { return [] }
         return task.after.compactMap { state.task($0)?.kind }
-            .filter { !judge.allows(permission.scoped(to: $0)) }
-            .map { Need(.read, .tasks, $0).concealed }
+            .filter { !authorizer.allows(permission.scoped(to: $0)) }
+            .map { RequiredPermission(.read, .tasks, $0).concealed }
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
-        if let known = state.knownTask(as: task) { return .added(known.id, known.state, isNew: false) }
-        if let refusal = state.refusal(of: [task]) { throw refusal }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
+        if let known = state.existingTask(as: task) { return .added(known.id, known.state, isNew: false) }
+        if let rejection = state.rejection(of: [task]) { throw rejection }
         let (delay, time) = (state.delay(of: task), state.lastTime)
         let added = state.coordination.addTask(task, delay: delay, at: time)
         return .added(added.id, added.state, isNew: true)
@@ -61,29 +63,29 @@ package struct AddTask: TaskAction {
 
 /// Adds all tasks of a batch, or none. They may depend on each other.
 package struct AddTaskBatch: TaskAction {
-    package static let code = ActionCode(8, 20), needsRoom = true
+    package static let code = ActionCode(8, 20), consumesSpace = true
     package var batch = TaskBatch()
     package init() {}
     package init(_ batch: TaskBatch) { self.batch = batch }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&batch) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&batch) }
 
-    package var permission: Need { Need(.write, .tasks, .some) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .tasks, .some) }
 
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         batch.items.map { permission.scoped(to: $0.task.kind) }
-            + batch.items.flatMap { AddTask($0.task).dependencyPermissions(in: state, by: judge) }
+            + batch.items.flatMap { AddTask($0.task).dependencyPermissions(in: state, by: authorizer) }
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
-        let new = batch.items.map(\.task).filter { state.knownTask(as: $0) == nil }
-        if let refusal = state.refusal(of: new) { throw refusal }
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
+        let new = batch.items.map(\.task).filter { state.existingTask(as: $0) == nil }
+        if let rejection = state.rejection(of: new) { throw rejection }
         // Ids follow the order of the list, so that tasks that become ready together are claimed in it.
         let ids = batch.items.map { _ in TaskID(state.coordination.nextNumber()) }
         var added = [AddedTask?](repeating: nil, count: ids.count)
         for index in batch.order {
             let item = batch.items[index]
-            if let known = state.knownTask(as: item.task) {
+            if let known = state.existingTask(as: item.task) {
                 added[index] = AddedTask(id: known.id, state: known.state, isNew: false)
                 continue
             }
@@ -109,24 +111,24 @@ package struct ClaimTasks: TaskAction {
         (self.worker, self.kinds, self.maximum) = (worker, kinds, maximum)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("worker", &worker, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("worker", &worker, .name.required)
         try f.sortedNames("kinds", &kinds, maxCount: Limits.taskKinds)
         try f("max", &maximum, .number(1...Int64(Limits.taskClaims)))
     }
 
-    package var permission: Need { Need(.acquire, .tasks) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .tasks) }
 
-    package func needs(in state: Keyspace, by judge: Judge) -> [Need]? {
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         let needs = kinds.isEmpty ? [permission] : kinds.map { permission.scoped(to: $0) }
         // A claim uses the capacity of a registered worker.
-        guard judge.knowsOwners, state.worker(worker) != nil else { return needs }
-        return needs + [Need(.acquire, .workers, worker)]
+        guard authorizer.checksOwners, state.worker(worker) != nil else { return needs }
+        return needs + [RequiredPermission(.acquire, .workers, worker)]
     }
 
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
-    package func carryOut(in state: inout Keyspace, for request: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> TaskOutcome {
         let time = state.lastTime
         return .claimed(
             state.coordination.claimTasks(for: worker, kinds: kinds, maximum: maximum, id: request, at: time))
@@ -140,15 +142,15 @@ package struct CancelTask: TaskAction {
     package init() {}
     package init(_ id: TaskID) { self.id = id }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&id) }
 
-    package var permission: Need { Need(.write, .tasks, .some) }
+    package var permission: RequiredPermission { RequiredPermission(.write, .tasks, .some) }
 
-    package func needs(in state: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [permission.scoped(toTask: id, in: state)]
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         guard var task = state.coordination.task(id) else { throw .task(.notFound(id)) }
         let time = state.lastTime
         switch task.state {
@@ -161,9 +163,9 @@ package struct CancelTask: TaskAction {
     }
 }
 
-extension Need {
+extension RequiredPermission {
     /// This permission for the kind of a task. Unchanged for an unknown task, whose absence is no secret.
-    fileprivate func scoped(toTask id: TaskID, in state: Keyspace) -> Need {
+    fileprivate func scoped(toTask id: TaskID, in state: Keyspace) -> RequiredPermission {
         state.task(id).map { scoped(to: $0.kind).concealed } ?? self
     }
 }
@@ -178,29 +180,29 @@ package protocol ClaimedTaskAction: TaskAction {
 }
 
 extension ClaimedTaskAction {
-    package var permission: Need { Need(.acquire, .tasks, .some) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .tasks, .some) }
 
-    package func needs(in state: Keyspace, by _: Judge) -> [Need]? {
+    package func requiredPermissions(in state: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [permission.scoped(toTask: id, in: state)]
     }
 
-    fileprivate mutating func claimFields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    fileprivate mutating func claimFields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&id)
         try f("token", &token)
     }
 
     /// Returns the task if `token` is that of its current claim.
-    fileprivate func claimedTask(in state: Keyspace) throws(Refusal) -> TaskRecord {
+    fileprivate func claimedTask(in state: Keyspace) throws(Rejection) -> TaskRecord {
         guard let task = state.coordination.task(id) else { throw .task(.notFound(id)) }
-        guard case .claimed(let claim) = task.standing else { throw .task(.notHolder(id, token: token)) }
+        guard case .claimed(let claim) = task.status else { throw .task(.notHolder(id, token: token)) }
         if isPlanted(.oldClaimCounts), claim.token > token { return task }
         guard claim.token == token else { throw .task(.notHolder(id, token: token)) }
         return task
     }
 
     /// Whether this claim has already ended the task in this way: a client retries after a lost response.
-    fileprivate func hasEndedTask(as end: TaskRecord.Standing, in state: Keyspace) -> Bool {
-        state.coordination.task(id).map { $0.standing == end && $0.lastToken == token } ?? false
+    fileprivate func hasEndedTask(as end: TaskRecord.Status, in state: Keyspace) -> Bool {
+        state.coordination.task(id).map { $0.status == end && $0.lastToken == token } ?? false
     }
 }
 
@@ -211,12 +213,12 @@ package struct HeartbeatTask: ClaimedTaskAction {
     package init() {}
     package init(_ id: TaskID, token: UInt64) { (self.id, self.token) = (id, token) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         var task = try claimedTask(in: state)
         let time = state.lastTime
-        return .kept(id, deadline: state.coordination.prolong(&task, at: time) ?? time)
+        return .extended(id, deadline: state.coordination.extendClaim(&task, at: time) ?? time)
     }
 }
 
@@ -229,18 +231,18 @@ package struct ReportTaskProgress: ClaimedTaskAction {
         (self.id, self.token, self.progress) = (id, token, progress)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try claimFields(&f)
-        try f("progress", &progress, .bytes(0...Limits.taskNoteBytes))
+        try f("progress", &progress, .bytes(0...Limits.taskReportBytes))
     }
 
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         var task = try claimedTask(in: state)
         let time = state.lastTime
         state.coordination.set(.progress, of: &task, progress)
-        return .kept(id, deadline: state.coordination.prolong(&task, at: time) ?? time)
+        return .extended(id, deadline: state.coordination.extendClaim(&task, at: time) ?? time)
     }
 }
 
@@ -253,7 +255,7 @@ package struct CompleteTask: ClaimedTaskAction {
         (self.id, self.token, self.result) = (id, token, result)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try claimFields(&f)
         try f("result", &result, .bytes(0...Limits.taskResultBytes))
     }
@@ -263,7 +265,7 @@ package struct CompleteTask: ClaimedTaskAction {
         !state.coordination.budget.isSet && !result.isEmpty
     }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         if hasEndedTask(as: .completed, in: state) { return .completed(id) }
         var task = try claimedTask(in: state)
         let time = state.lastTime
@@ -286,15 +288,15 @@ package struct FailTask: ClaimedTaskAction {
         (self.id, self.token, self.reason, self.isFinal) = (id, token, reason, isFinal)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try claimFields(&f)
-        try f("reason", &reason, .bytes(0...Limits.taskNoteBytes))
+        try f("reason", &reason, .bytes(0...Limits.taskReportBytes))
         try f("final", &isFinal)
     }
 
     package func usesReserve(in _: Keyspace) -> Bool { !reason.isEmpty }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         if hasEndedTask(as: .failed(.reported), in: state) { return .failed(id, retryAfter: nil) }
         var task = try claimedTask(in: state)
         let time = state.lastTime
@@ -310,9 +312,9 @@ package struct ReleaseTask: ClaimedTaskAction {
     package init() {}
     package init(_ id: TaskID, token: UInt64) { (self.id, self.token) = (id, token) }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try claimFields(&f) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         var task = try claimedTask(in: state)
         state.coordination.undoClaim(of: &task, .released)
         return .released(id)

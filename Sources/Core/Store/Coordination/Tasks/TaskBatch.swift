@@ -20,9 +20,9 @@ public struct TaskBatch: Sendable, Equatable {
     }
 
     /// A dependency cycle: each task depends on the next, and the last on the first.
-    public struct Circle: Error, Equatable {
+    public struct DependencyCycle: Error, Equatable {
         /// The indices of the tasks in the batch.
-        public let places: [Int]
+        public let indices: [Int]
     }
 
     /// The tasks, in request order.
@@ -34,36 +34,36 @@ public struct TaskBatch: Sendable, Equatable {
     init() { (items, order) = ([], []) }
 
     /// Creates a batch, or throws if it has a dependency cycle. All indices in the items must be valid.
-    public init(_ items: [Item]) throws(Circle) {
+    public init(_ items: [Item]) throws(DependencyCycle) {
         var blockers = items.map(\.after.count)
         var dependents = [[Int]](repeating: [], count: items.count)
-        for (place, item) in items.enumerated() {
-            for other in item.after { dependents[other].append(place) }
+        for (index, item) in items.enumerated() {
+            for other in item.after { dependents[other].append(index) }
         }
         var order = items.indices.filter { blockers[$0] == 0 }
         var done = 0
         while done < order.count {
-            for place in dependents[order[done]] {
-                blockers[place] -= 1
-                if blockers[place] == 0 { order.append(place) }
+            for index in dependents[order[done]] {
+                blockers[index] -= 1
+                if blockers[index] == 0 { order.append(index) }
             }
             done += 1
         }
         guard order.count == items.count else {
-            throw Circle(places: Self.circle(in: items, blockers: blockers))
+            throw DependencyCycle(indices: Self.findCycle(in: items, blockers: blockers))
         }
         (self.items, self.order) = (items, order)
     }
 
     /// Finds a cycle. Every blocked item depends on another blocked item, so following those dependencies
     /// must loop.
-    private static func circle(in items: [Item], blockers: [Int]) -> [Int] {
+    private static func findCycle(in items: [Item], blockers: [Int]) -> [Int] {
         var path: [Int] = []
         var next = blockers.firstIndex { $0 > 0 }
-        while let place = next {
-            if let start = path.firstIndex(of: place) { return Array(path[start...]) }
-            path.append(place)
-            next = items[place].after.first { blockers[$0] > 0 }
+        while let index = next {
+            if let start = path.firstIndex(of: index) { return Array(path[start...]) }
+            path.append(index)
+            next = items[index].after.first { blockers[$0] > 0 }
         }
         return path
     }
@@ -85,7 +85,7 @@ public struct AddedTask: Sendable, Equatable {
 
 // MARK: - Binary encoding
 
-extension TaskBatch: Coded {
+extension TaskBatch: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         let count = try reader.count()
         guard 1...Limits.taskBatch ~= count else { throw .malformed }
@@ -96,13 +96,13 @@ extension TaskBatch: Coded {
             guard others + task.after.count <= Limits.taskDependencies else { throw .malformed }
             var after: [Int] = []
             for _ in 0..<others {
-                let place = try reader.count()
-                guard place < count, after.last ?? -1 < place else { throw .malformed }
-                after.append(place)
+                let index = try reader.count()
+                guard index < count, after.last ?? -1 < index else { throw .malformed }
+                after.append(index)
             }
             items.append(Item(task, after: after))
         }
-        do throws(Circle) { try self.init(items) } catch { throw .malformed }
+        do throws(DependencyCycle) { try self.init(items) } catch { throw .malformed }
     }
 
     package func encode(into writer: inout ByteWriter) {
@@ -113,7 +113,7 @@ extension TaskBatch: Coded {
     }
 }
 
-extension AddedTask: Coded {
+extension AddedTask: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try TaskID(reading: &reader)
         state = try TaskState(reading: &reader)

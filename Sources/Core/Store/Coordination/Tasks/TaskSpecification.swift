@@ -40,7 +40,7 @@ public enum TaskState: String, SpecifiedState {
     public var isFinal: Bool { [.completed, .failed, .cancelled].contains(self) }
 
     /// The state's number in the binary encoding and in `TaskCounts`.
-    var place: Int {
+    var ordinal: Int {
         switch self {
         case .absent: 0
         case .waiting: 1

@@ -2,12 +2,12 @@ package import Primitives
 
 // The binary encodings of task commands, rows and timers. Codes must never be reused.
 
-extension TaskID: Coded {
+extension TaskID: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) { self.init(try reader.varint()) }
     package func encode(into writer: inout ByteWriter) { writer.varint(number) }
 }
 
-extension NewTask: Coded {
+extension NewTask: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         kind = try reader.name()
         payload = [UInt8](try reader.sized())
@@ -23,7 +23,7 @@ extension NewTask: Coded {
         timeout = try reader.milliseconds(from: 1)
         dedupe = try reader.next()
         guard payload.count <= Limits.taskPayloadBytes, 1...Limits.taskAttempts ~= maximumAttempts,
-            dedupe.map(Limits.isDedupeID) ?? true
+            dedupe.map(Limits.isValidDedupeID) ?? true
         else { throw .malformed }
         if case .at(let time) = start, time.milliseconds < 0 { throw .malformed }
     }
@@ -34,8 +34,8 @@ extension NewTask: Coded {
         writer.list(labels) { $1.string($0) }
         writer.byte(priority)
         switch start {
-        case .after(let milliseconds): writer.form(1, milliseconds)
-        case .at(let time): writer.form(2, time.milliseconds)
+        case .after(let milliseconds): writer.tagged(1, milliseconds)
+        case .at(let time): writer.tagged(2, time.milliseconds)
         }
         writer.list(after) { $0.encode(into: &$1) }
         writer.varint(UInt64(maximumAttempts))
@@ -44,21 +44,21 @@ extension NewTask: Coded {
     }
 }
 
-extension Fields {
+extension FieldVisitor {
     /// A field of at most `maxCount` names in strictly ascending order.
     mutating func sortedNames(_ field: String, _ names: inout [String], maxCount: Int) throws(Failure) {
         try hidden(&names)
         let isAscending = zip(names, names.dropFirst()).allSatisfy { $0 < $1 }
-        let isValid = names.count <= maxCount && isAscending && names.allSatisfy(Limits.isName)
+        let isValid = names.count <= maxCount && isAscending && names.allSatisfy(Limits.isValidName)
         try check(isValid, field, "has too many names, or names that are invalid or out of order")
     }
 }
 
 extension ByteReader {
     /// Reads a list of names, which must be sorted and unique.
-    fileprivate mutating func names(_ most: Int) throws(ByteReaderError) -> [String] {
+    fileprivate mutating func names(_ maximum: Int) throws(ByteReaderError) -> [String] {
         var names: [String] = []
-        try sortedNames("labels", &names, maxCount: most)
+        try sortedNames("labels", &names, maxCount: maximum)
         return names
     }
 
@@ -83,7 +83,7 @@ extension ByteReader {
 
 // MARK: - Rows
 
-extension TaskRecord: Coded {
+extension TaskRecord: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         id = try TaskID(reading: &reader)
         kind = try reader.string()
@@ -95,7 +95,7 @@ extension TaskRecord: Coded {
         dedupe = try reader.next()
         createdAt = WallTime(milliseconds: try reader.signed())
         due = WallTime(milliseconds: try reader.signed())
-        standing = try Standing(reading: &reader)
+        status = try Status(reading: &reader)
         attempts = try reader.number32()
         finishedAt = try reader.bool() ? WallTime(milliseconds: try reader.signed()) : nil
         lane = try reader.varint()
@@ -114,7 +114,7 @@ extension TaskRecord: Coded {
         writer.optional(dedupe) { $1.string($0) }
         writer.signed(createdAt.milliseconds)
         writer.signed(due.milliseconds)
-        standing.encode(into: &writer)
+        status.encode(into: &writer)
         writer.varint(UInt64(attempts))
         writer.optional(finishedAt) { $1.signed($0.milliseconds) }
         writer.varint(lane)
@@ -123,7 +123,7 @@ extension TaskRecord: Coded {
     }
 }
 
-extension TaskRecord.Standing: Coded {
+extension TaskRecord.Status: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: self = .waiting(timer: try reader.varint(), blockers: try reader.number32())
@@ -144,20 +144,20 @@ extension TaskRecord.Standing: Coded {
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .waiting(let timer, let blockers): writer.form(1, timer, blockers)
+        case .waiting(let timer, let blockers): writer.tagged(1, timer, blockers)
         case .ready: writer.byte(2)
         case .claimed(let claim):
-            writer.form(
+            writer.tagged(
                 3, claim.token, claim.worker, claim.deadline.milliseconds, claim.timer, claim.isRegistered,
                 claim.request)
         case .completed: writer.byte(4)
-        case .failed(let failure): writer.form(5, failure)
+        case .failed(let failure): writer.tagged(5, failure)
         case .cancelled: writer.byte(6)
         }
     }
 }
 
-extension TaskFailure: Coded {
+extension TaskFailure: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         switch try reader.byte() {
         case 1: self = .reported
@@ -173,12 +173,12 @@ extension TaskFailure: Coded {
         case .reported: writer.byte(1)
         case .timedOut: writer.byte(2)
         case .workerGone: writer.byte(3)
-        case .dependency(let id): writer.form(4, id)
+        case .dependency(let id): writer.tagged(4, id)
         }
     }
 }
 
-extension TaskLane: Coded {
+extension TaskLane: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         number = try reader.varint()
         labels = try reader.names(Limits.taskLabels)
@@ -191,7 +191,7 @@ extension TaskLane: Coded {
 }
 
 /// An entry in the index of finished tasks.
-struct FinishedTask: Coded, Equatable, Sendable {
+struct FinishedTask: BinaryCodable, Equatable, Sendable {
     var task: UInt64
     /// The tick at which the task finished.
     var tick: UInt64
@@ -213,9 +213,9 @@ struct FinishedTask: Coded, Equatable, Sendable {
     }
 }
 
-extension TaskCounts: Coded {
+extension TaskCounts: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        for place in counts.indices { counts[place] = try reader.varint() }
+        for index in counts.indices { counts[index] = try reader.varint() }
         finishedBytes = try reader.varint()
         tick = try reader.varint()
         tickTimer = try reader.varint()
@@ -228,7 +228,7 @@ extension TaskCounts: Coded {
     }
 }
 
-extension Worker: Coded {
+extension Worker: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         name = try reader.string()
         lease = try reader.string()
@@ -258,9 +258,9 @@ extension TaskTimer {
     /// Writes the timer's code, 60 to 64, and its fields.
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .claim(let number): writer.form(60, number)
-        case .start(let number): writer.form(61, number)
-        case .dependents(let number, let succeeded): writer.form(62, number, succeeded)
+        case .claim(let number): writer.tagged(60, number)
+        case .start(let number): writer.tagged(61, number)
+        case .dependents(let number, let succeeded): writer.tagged(62, number, succeeded)
         case .tick: writer.byte(63)
         case .drop: writer.byte(64)
         }

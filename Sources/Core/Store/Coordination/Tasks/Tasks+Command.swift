@@ -5,7 +5,7 @@ import Primitives
 extension Keyspace {
     /// Returns the retained task with the same dedupe id. Permissions are per kind, so with authentication a
     /// task of another kind does not count.
-    func knownTask(as new: NewTask) -> TaskRecord? {
+    func existingTask(as new: NewTask) -> TaskRecord? {
         guard let dedupe = new.dedupe,
             let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
                 ?? coordination.bytes(.taskDedupe(dedupe)),
@@ -24,18 +24,18 @@ extension Keyspace {
     }
 
     /// Returns the reason that these tasks cannot all be added, or nil if they can.
-    func refusal(of tasks: [NewTask]) -> Refusal? {
+    func rejection(of tasks: [NewTask]) -> Rejection? {
         for new in tasks {
             if let unknown = new.after.first(where: { coordination.task($0) == nil }) {
                 return .task(.unknownDependency(unknown))
             }
-            guard delay(of: new) <= Limits.queueMilliseconds else { return .task(.tooLate) }
+            guard delay(of: new) <= Limits.queueMilliseconds else { return .task(.startTooLate) }
         }
-        guard hasRoom else { return .coordination(.full) }
+        guard hasCapacity else { return .coordination(.full) }
         guard coordination.taskCounts.unfinished + tasks.count <= Limits.taskCount else {
             return .task(.tooMany(Limits.taskCount))
         }
-        let lanes = Set(tasks.map { RowKey.lane($0.kind, $0.labels) }).count { !coordination.has($0) }
+        let lanes = Set(tasks.map { RowKey.lane($0.kind, $0.labels) }).count { !coordination.contains($0) }
         guard lanes == 0 || coordination.count(RowKey(.taskLane)) + lanes <= Limits.taskLanes else {
             return .task(.tooManyLanes(Limits.taskLanes))
         }
@@ -45,8 +45,8 @@ extension Keyspace {
     mutating func fire(_ timer: TaskTimer) { coordination.fire(timer, at: lastTime) }
 }
 
-extension Refusal {
-    static func task(_ refusal: TaskRefusal) -> Refusal { .coordination(.task(refusal)) }
+extension Rejection {
+    static func task(_ rejection: TaskRejection) -> Rejection { .coordination(.task(rejection)) }
 }
 
 // MARK: - Reads
@@ -55,7 +55,8 @@ extension Keyspace {
     /// Returns the task with this id, or nil if it does not exist or the reader may not see it.
     public func task(_ id: TaskID) -> TaskRecord? {
         guard let task = coordination.task(id) else { return nil }
-        return viewer == nil || allowsReader(Need(.read, .tasks, task.kind)) ? task : nil
+        return authorizedReader == nil || allowsReader(RequiredPermission(.read, .tasks, task.kind))
+            ? task : nil
     }
 
     /// Returns a task's payload. It is empty once the task has completed.
@@ -112,7 +113,7 @@ extension Keyspace {
         coordination.forEach(RowKey(.worker), after: cursor.map { RowKey(.worker, $0) }) { _, value in
             guard workers.count < limit else { return false }
             let worker: Worker = Coordination.decode(value)
-            if allowsReader(Need(.read, .workers, worker.name)) { workers.append(worker) }
+            if allowsReader(RequiredPermission(.read, .workers, worker.name)) { workers.append(worker) }
             return true
         }
         return workers

@@ -2,21 +2,21 @@ package import Primitives
 
 // The binary encoding of task and worker outcomes, which are stored for retried requests.
 
-extension TaskOutcome: Coded {
+extension TaskOutcome: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .added(let id, let state, let isNew): writer.form(1, id, state, isNew)
-        case .claimed(let tasks): writer.form(2, tasks)
-        case .kept(let id, let deadline): writer.form(3, id, deadline.milliseconds)
-        case .completed(let id): writer.form(4, id)
-        case .failed(let id, let retryAfter): writer.form(5, id, retryAfter)
-        case .released(let id): writer.form(6, id)
-        case .cancelled(let id): writer.form(7, id)
-        case .registered(let worker, let isNew): writer.form(8, worker, isNew)
-        case .removed(let name, let claims): writer.form(9, name, claims)
-        case .addedMany(let tasks): writer.form(20, tasks)
-        case .scheduled(let schedule, let isNew): writer.form(21, schedule, isNew)
-        case .unscheduled(let name): writer.form(22, name)
+        case .added(let id, let state, let isNew): writer.tagged(1, id, state, isNew)
+        case .claimed(let tasks): writer.tagged(2, tasks)
+        case .extended(let id, let deadline): writer.tagged(3, id, deadline.milliseconds)
+        case .completed(let id): writer.tagged(4, id)
+        case .failed(let id, let retryAfter): writer.tagged(5, id, retryAfter)
+        case .released(let id): writer.tagged(6, id)
+        case .cancelled(let id): writer.tagged(7, id)
+        case .registered(let worker, let isNew): writer.tagged(8, worker, isNew)
+        case .removed(let name, let claims): writer.tagged(9, name, claims)
+        case .addedMany(let tasks): writer.tagged(20, tasks)
+        case .scheduled(let schedule, let isNew): writer.tagged(21, schedule, isNew)
+        case .unscheduled(let name): writer.tagged(22, name)
         }
     }
 
@@ -30,7 +30,7 @@ extension TaskOutcome: Coded {
             for _ in 0..<(try reader.count()) { tasks.append(try ClaimedTask(reading: &reader)) }
             self = .claimed(tasks)
         case 3:
-            self = .kept(
+            self = .extended(
                 try TaskID(reading: &reader), deadline: WallTime(milliseconds: try reader.signed()))
         case 4: self = .completed(try TaskID(reading: &reader))
         case 5:
@@ -51,17 +51,17 @@ extension TaskOutcome: Coded {
     }
 }
 
-extension TaskState: Coded {
-    package func encode(into writer: inout ByteWriter) { writer.byte(UInt8(place)) }
+extension TaskState: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) { writer.byte(UInt8(ordinal)) }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let place = Int(try reader.byte())
-        guard let state = Self.allCases.first(where: { $0.place == place }) else { throw .malformed }
+        let index = Int(try reader.byte())
+        guard let state = Self.allCases.first(where: { $0.ordinal == index }) else { throw .malformed }
         self = state
     }
 }
 
-extension ClaimedTask: Coded {
+extension ClaimedTask: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {
         writer.values(id, kind, payload, attempt, maximumAttempts, token, deadline.milliseconds, timeout)
     }
@@ -78,30 +78,30 @@ extension ClaimedTask: Coded {
     }
 }
 
-extension TaskRefusal: Coded {
+extension TaskRejection: BinaryCodable {
     /// The rejection's category.
-    var verdict: Verdict {
+    var status: OutcomeStatus {
         switch self {
         case .notFound, .workerNotFound, .scheduleNotFound: .notFound
         case .notHolder, .finished: .conflict
-        case .unknownDependency, .tooLate, .neverFires: .invalid
+        case .unknownDependency, .startTooLate, .neverFires: .invalid
         case .tooMany, .tooManyLanes, .tooManyWorkers, .tooManySchedules: .full
         }
     }
 
     package func encode(into writer: inout ByteWriter) {
         switch self {
-        case .notFound(let id): writer.form(1, id)
-        case .notHolder(let id, let token): writer.form(2, id, token)
-        case .finished(let id, let state): writer.form(3, id, state)
-        case .unknownDependency(let id): writer.form(4, id)
-        case .tooLate: writer.byte(5)
-        case .tooMany(let count): writer.form(6, count)
-        case .tooManyLanes(let count): writer.form(7, count)
-        case .workerNotFound(let name): writer.form(8, name)
-        case .tooManyWorkers(let count): writer.form(9, count)
-        case .scheduleNotFound(let name): writer.form(20, name)
-        case .tooManySchedules(let count): writer.form(21, count)
+        case .notFound(let id): writer.tagged(1, id)
+        case .notHolder(let id, let token): writer.tagged(2, id, token)
+        case .finished(let id, let state): writer.tagged(3, id, state)
+        case .unknownDependency(let id): writer.tagged(4, id)
+        case .startTooLate: writer.byte(5)
+        case .tooMany(let count): writer.tagged(6, count)
+        case .tooManyLanes(let count): writer.tagged(7, count)
+        case .workerNotFound(let name): writer.tagged(8, name)
+        case .tooManyWorkers(let count): writer.tagged(9, count)
+        case .scheduleNotFound(let name): writer.tagged(20, name)
+        case .tooManySchedules(let count): writer.tagged(21, count)
         case .neverFires: writer.byte(22)
         }
     }
@@ -112,7 +112,7 @@ extension TaskRefusal: Coded {
         case 2: self = .notHolder(try TaskID(reading: &reader), token: try reader.varint())
         case 3: self = .finished(try TaskID(reading: &reader), try TaskState(reading: &reader))
         case 4: self = .unknownDependency(try TaskID(reading: &reader))
-        case 5: self = .tooLate
+        case 5: self = .startTooLate
         case 6: self = .tooMany(try reader.count())
         case 7: self = .tooManyLanes(try reader.count())
         case 8: self = .workerNotFound(try reader.string())

@@ -54,12 +54,12 @@ extension RowKey {
     static func taskDedupe(_ id: String, of kind: String) -> RowKey { RowKey(.kindDedupe, kind, id.utf8) }
 
     /// Encodes the tasks that a request has claimed, for its `request` row.
-    fileprivate static func taskHandout(_ tasks: [UInt64]) -> RowKey {
-        tasks.reduce(RowKey(.taskHandout)) { $0.followed(by: $1) }
+    fileprivate static func taskClaim(_ tasks: [UInt64]) -> RowKey {
+        tasks.reduce(RowKey(.taskClaim)) { $0.followed(by: $1) }
     }
 
     /// The task numbers in such a key.
-    fileprivate var handedOut: [UInt64] {
+    fileprivate var claimedTaskNumbers: [UInt64] {
         stride(from: 1, to: bytes.count, by: 8).map { RowKey(bytes: Array(bytes[$0..<$0 + 8])).lastNumber }
     }
 }
@@ -69,8 +69,8 @@ extension Coordination {
 
     /// Writes the task counts if they changed. The row is removed when there are no tasks.
     mutating func storeTaskCounts() {
-        guard areTaskCountsNew else { return }
-        areTaskCountsNew = false
+        guard areTaskCountsDirty else { return }
+        areTaskCountsDirty = false
         let key = RowKey(.taskCounts)
         if taskCounts == TaskCounts() { remove(key) } else { set(key, taskCounts) }
     }
@@ -89,30 +89,30 @@ extension Coordination {
     // MARK: - Transitions
 
     /// Moves a task to a new status and updates its rows, its timer and the counts.
-    mutating func move(
-        _ task: inout TaskRecord, to standing: TaskRecord.Standing, _ cause: TaskCause
+    mutating func transition(
+        _ task: inout TaskRecord, to status: TaskRecord.Status, _ cause: TaskCause
     ) {
         let (from, token) = (task.state, task.lastToken)
         let worker = leave(task)
-        task.standing = standing
-        if case .claimed(let claim) = standing { task.lastToken = claim.token }
-        if case .ready = standing {
+        task.status = status
+        if case .claimed(let claim) = status { task.lastToken = claim.token }
+        if case .ready = status {
             set(.ready(task))
-            tell(task.kind)
+            wakeWaiters(task.kind)
         }
         set(.task(task.id), task)
         count(from, task.state)
         var holder = (worker ?? "", worker == nil ? 0 : token)
-        if case .claimed(let claim) = standing { holder = (claim.worker, claim.token) }
-        news.append(
-            .stepped(
+        if case .claimed(let claim) = status { holder = (claim.worker, claim.token) }
+        notifications.append(
+            .transitioned(
                 .task(task.id, worker: holder.0, token: holder.1, from: from, to: task.state, cause)))
     }
 
     /// Wakes the claims that wait for a task of this kind or of any kind.
-    private mutating func tell(_ kind: String) {
-        news.append(.changed(RowKey(.taskLane, kind)))
-        news.append(.changed(RowKey(.taskLane)))
+    private mutating func wakeWaiters(_ kind: String) {
+        notifications.append(.changed(RowKey(.taskLane, kind)))
+        notifications.append(.changed(RowKey(.taskLane)))
     }
 
     mutating func count(_ from: TaskState, _ to: TaskState) {
@@ -123,7 +123,7 @@ extension Coordination {
     /// Removes the index rows and timer of a task's current status. Returns the worker that had claimed it,
     /// if any.
     private mutating func leave(_ task: TaskRecord) -> String? {
-        switch task.standing {
+        switch task.status {
         case .waiting(let timer, let blockers):
             disarm(timer)
             guard blockers > 0 else { return nil }
@@ -136,7 +136,7 @@ extension Coordination {
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
                 // The worker has free capacity again and may be waiting to claim.
-                tell(task.kind)
+                wakeWaiters(task.kind)
             }
             return claim.worker
         case .completed, .failed, .cancelled: break
@@ -146,9 +146,9 @@ extension Coordination {
 
     /// Removes a task from the record of the request that claimed it.
     private mutating func leave(_ request: RequestID, _ task: TaskID) {
-        guard let row = row(of: request), row.kind == .taskHandout else { return }
-        let rest = row.handedOut.filter { $0 != task.number }
-        if rest.isEmpty { forget(request) } else { note(request, in: .taskHandout(rest)) }
+        guard let row = row(of: request), row.kind == .taskClaim else { return }
+        let rest = row.claimedTaskNumbers.filter { $0 != task.number }
+        if rest.isEmpty { untrackRequest(request) } else { trackRequest(request, in: .taskClaim(rest)) }
     }
 
     // MARK: - Adding
@@ -163,33 +163,35 @@ extension Coordination {
             id: id, kind: new.kind, labels: new.labels, priority: new.priority,
             maximumAttempts: new.maximumAttempts, timeout: new.timeout, after: new.after,
             dedupe: new.dedupe, createdAt: time, due: WallTime(milliseconds: time.milliseconds + delay),
-            standing: .ready, lane: lane)
+            status: .ready, lane: lane)
         set(.payload, of: &task, new.payload)
         if let dedupe = new.dedupe {
             let row: RowKey =
-                has(.taskDedupe(dedupe)) ? .taskDedupe(dedupe, of: new.kind) : .taskDedupe(dedupe)
+                contains(.taskDedupe(dedupe)) ? .taskDedupe(dedupe, of: new.kind) : .taskDedupe(dedupe)
             set(row, bytes: RowKey.task(id).bytes)
         }
         var blockers: UInt32 = 0
-        var lost: TaskID?
+        var failedDependency: TaskID?
         for other in new.after {
             switch self.task(other)?.state {
             case .completed: break
-            case .failed, .cancelled, .absent, nil: lost = lost ?? other
+            case .failed, .cancelled, .absent, nil: failedDependency = failedDependency ?? other
             case .waiting, .ready, .claimed: blockers += 1
             }
         }
-        if let lost {
-            task.standing = .failed(.dependency(lost))
+        if let failedDependency {
+            task.status = .failed(.dependency(failedDependency))
             task.finishedAt = time
             enter(&task, .dependencyFailed)
-            noteEnd(of: task)
+            recordFinished(of: task)
             return task
         }
         if blockers > 0 || delay > 0 {
             let timer = delay > 0 ? arm(.task(.start(id.number)), milliseconds: delay) : 0
-            if timer > 0, case .at(let time) = new.start { news.append(.dated(timer, time, isExact: true)) }
-            task.standing = .waiting(timer: timer, blockers: blockers)
+            if timer > 0, case .at(let time) = new.start {
+                notifications.append(.deadline(timer, time, isExact: true))
+            }
+            task.status = .waiting(timer: timer, blockers: blockers)
         }
         for other in new.after where self.task(other)?.state.isFinal == false {
             set(.dependents(other).followed(by: id.number))
@@ -200,14 +202,14 @@ extension Coordination {
 
     /// Stores a new task in its initial status.
     private mutating func enter(_ task: inout TaskRecord, _ cause: TaskCause) {
-        if case .ready = task.standing {
+        if case .ready = task.status {
             set(.ready(task))
-            tell(task.kind)
+            wakeWaiters(task.kind)
         }
         set(.task(task.id), task)
         count(.absent, task.state)
-        news.append(
-            .stepped(.task(task.id, worker: "", token: 0, from: .absent, to: task.state, cause)))
+        notifications.append(
+            .transitioned(.task(task.id, worker: "", token: 0, from: .absent, to: task.state, cause)))
     }
 
     private mutating func enterLane(_ kind: String, _ labels: [String]) -> UInt64 {
@@ -232,14 +234,14 @@ extension Coordination {
         for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
     ) -> [ClaimedTask] {
         let worker = worker(name)
-        let room = min(maximum, worker.map { $0.capacity - claimCount(of: $0.name) } ?? maximum)
-        guard room > 0 else { return [] }
+        let available = min(maximum, worker.map { $0.capacity - claimCount(of: $0.name) } ?? maximum)
+        guard available > 0 else { return [] }
         var heads = lanes(of: kinds, for: worker).compactMap { first(.readyTasks($0))?.key }
         var (claimed, byteCount): ([ClaimedTask], Int) = ([], 0)
-        while claimed.count < room,
-            let place = heads.indices.min(by: { heads[$0].isBefore(heads[$1]) })
+        while claimed.count < available,
+            let index = heads.indices.min(by: { heads[$0].isBefore(heads[$1]) })
         {
-            let key = heads[place]
+            let key = heads[index]
             guard var task = task(TaskID(key.lastNumber)) else {
                 preconditionFailure("the ready index refers to a missing task: \(key)")
             }
@@ -248,16 +250,16 @@ extension Coordination {
             if !claimed.isEmpty, byteCount > Limits.receiveBytes { break }
             claimed.append(
                 claim(&task, payload, for: name, isRegistered: worker != nil, id: id, at: time))
-            guard claimed.count < room else { break }
+            guard claimed.count < available else { break }
             if let next = first(.readyTasks(task.lane))?.key {
-                heads[place] = next
+                heads[index] = next
             } else {
-                heads.remove(at: place)
+                heads.remove(at: index)
             }
         }
         if !claimed.isEmpty {
-            let before = row(of: id)?.handedOut ?? []
-            note(id, in: .taskHandout(before + claimed.map(\.id.number)))
+            let before = row(of: id)?.claimedTaskNumbers ?? []
+            trackRequest(id, in: .taskClaim(before + claimed.map(\.id.number)))
         }
         return claimed
     }
@@ -292,7 +294,7 @@ extension Coordination {
             timer: arm(.task(.claim(task.id.number)), milliseconds: task.timeout),
             isRegistered: isRegistered, request: id)
         task.attempts += 1
-        move(&task, to: .claimed(claim), .claimed)
+        transition(&task, to: .claimed(claim), .claimed)
         if isRegistered { set(RowKey(.workerClaim, worker, task.id.number)) }
         return ClaimedTask(
             id: task.id, kind: task.kind, payload: payload, attempt: task.attempts,
@@ -301,11 +303,11 @@ extension Coordination {
     }
 
     /// Restarts a claim's timeout and returns the new deadline.
-    mutating func prolong(_ task: inout TaskRecord, at time: WallTime) -> WallTime? {
-        guard case .claimed(var claim) = task.standing else { return nil }
+    mutating func extendClaim(_ task: inout TaskRecord, at time: WallTime) -> WallTime? {
+        guard case .claimed(var claim) = task.status else { return nil }
         restartTimer(of: &claim, on: task)
         claim.deadline = WallTime(milliseconds: time.milliseconds + task.timeout)
-        task.standing = .claimed(claim)
+        task.status = .claimed(claim)
         set(.task(task.id), task)
         return claim.deadline
     }
@@ -318,11 +320,11 @@ extension Coordination {
 
     /// Ends a claim whose holder did not respond. The task returns to its old position, or fails if no
     /// attempts remain.
-    private mutating func takeBack(_ task: inout TaskRecord, _ cause: TaskCause, at time: WallTime) {
+    private mutating func reclaim(_ task: inout TaskRecord, _ cause: TaskCause, at time: WallTime) {
         guard task.attempts < task.maximumAttempts else {
             return finish(&task, .failed(cause == .timedOut ? .timedOut : .workerGone), cause, at: time)
         }
-        move(&task, to: .ready, cause)
+        transition(&task, to: .ready, cause)
     }
 
     /// Records a failed attempt. Returns the retry delay in milliseconds, or nil if the task failed
@@ -335,20 +337,20 @@ extension Coordination {
         let delay = Limits.retryDelay(after: task.attempts)
         task.due = WallTime(milliseconds: time.milliseconds + delay)
         let timer = arm(.task(.start(task.id.number)), milliseconds: delay)
-        move(&task, to: .waiting(timer: timer, blockers: 0), .retried)
+        transition(&task, to: .waiting(timer: timer, blockers: 0), .retried)
         return delay
     }
 
     /// Undoes a claim without counting the attempt.
     mutating func undoClaim(of task: inout TaskRecord, _ cause: TaskCause) {
         task.attempts -= 1
-        move(&task, to: .ready, cause)
+        transition(&task, to: .ready, cause)
     }
 
     /// Undoes the claims of a request whose response never reached the client.
-    mutating func abandonTasks(_ handout: RowKey) -> Bool {
+    mutating func abandonTasks(_ claimRow: RowKey) -> Bool {
         var count = 0
-        for number in handout.handedOut {
+        for number in claimRow.claimedTaskNumbers {
             guard var task = task(TaskID(number)), task.state == .claimed else { continue }
             undoClaim(of: &task, .withdrawn)
             count += 1
@@ -370,9 +372,9 @@ extension Coordination {
         for key in claims {
             if isPlanted(.deadWorkerKeepsTasks) { break }
             guard var task = task(TaskID(key.lastNumber)), task.state == .claimed else { continue }
-            takeBack(&task, .workerGone, at: time)
+            reclaim(&task, .workerGone, at: time)
         }
-        news.append(.changed(RowKey(.worker, name)))
+        notifications.append(.changed(RowKey(.worker, name)))
         return claims.count
     }
 
@@ -390,26 +392,26 @@ extension Coordination {
         case .claim(let number):
             guard var task = task(TaskID(number)) else { return }
             if isPlanted(.completedTaskReturns), task.state == .completed {
-                takeBack(&task, .timedOut, at: time)
+                reclaim(&task, .timedOut, at: time)
                 return
             }
             guard task.state == .claimed else { return }
-            takeBack(&task, .timedOut, at: time)
+            reclaim(&task, .timedOut, at: time)
         case .start(let number):
-            guard var task = task(TaskID(number)), case .waiting(_, let blockers) = task.standing else {
+            guard var task = task(TaskID(number)), case .waiting(_, let blockers) = task.status else {
                 return
             }
-            task.standing = .waiting(timer: 0, blockers: blockers)
-            if blockers == 0 { move(&task, to: .ready, .due) } else { set(.task(task.id), task) }
+            task.status = .waiting(timer: 0, blockers: blockers)
+            if blockers == 0 { transition(&task, to: .ready, .due) } else { set(.task(task.id), task) }
         case .dependents(let number, let succeeded):
-            tellDependents(of: TaskID(number), succeeded: succeeded, at: time)
+            notifyDependents(of: TaskID(number), succeeded: succeeded, at: time)
         case .tick:
             taskCounts.tick += 1
             taskCounts.tickTimer = armTick()
-            forgetTasks()
+            pruneFinishedTasks()
         case .drop:
             taskCounts.dropTimer = 0
-            forgetTasks()
+            pruneFinishedTasks()
         }
     }
 }

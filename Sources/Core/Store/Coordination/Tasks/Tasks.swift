@@ -95,7 +95,7 @@ public enum TaskFailure: Sendable, Equatable {
 /// The stored state of a task. Its payload, progress and result have their own rows.
 public struct TaskRecord: Sendable, Equatable {
     /// A task's state with its associated data.
-    public enum Standing: Sendable, Equatable {
+    public enum Status: Sendable, Equatable {
         /// The task waits for a timer, if it is nonzero, and for `blockers` dependencies.
         case waiting(timer: UInt64, blockers: UInt32)
         /// The task can be claimed.
@@ -130,7 +130,7 @@ public struct TaskRecord: Sendable, Equatable {
     /// The earliest log time at which the task can be claimed. It also orders tasks of equal priority.
     public internal(set) var due: WallTime
     /// The task's status.
-    public internal(set) var standing: Standing
+    public internal(set) var status: Status
     /// The number of claims so far, excluding released ones.
     public internal(set) var attempts: UInt32 = 0
     /// The log time at which the task finished.
@@ -144,7 +144,7 @@ public struct TaskRecord: Sendable, Equatable {
 
     /// The status without its associated data.
     public var state: TaskState {
-        switch standing {
+        switch status {
         case .waiting: .waiting
         case .ready: .ready
         case .claimed: .claimed
@@ -176,7 +176,7 @@ public enum TaskOutcome: Sendable, Equatable {
     /// The claimed tasks. Empty if no matching task is ready or the worker is at capacity.
     case claimed([ClaimedTask])
     /// The claim was extended until `deadline`, in log time.
-    case kept(TaskID, deadline: WallTime)
+    case extended(TaskID, deadline: WallTime)
     /// The task was completed.
     case completed(TaskID)
     /// The attempt failed. The task is retried after `retryAfter` milliseconds, or never if that is nil.
@@ -217,7 +217,7 @@ public struct ClaimedTask: Sendable, Equatable {
 }
 
 /// The reason that a task command was rejected.
-public enum TaskRefusal: Sendable, Equatable {
+public enum TaskRejection: Sendable, Equatable {
     /// The task does not exist, or is no longer retained.
     case notFound(TaskID)
     /// The token does not match the current claim.
@@ -227,7 +227,7 @@ public enum TaskRefusal: Sendable, Equatable {
     /// A dependency does not exist.
     case unknownDependency(TaskID)
     /// The start time is too far in the future.
-    case tooLate
+    case startTooLate
     /// The limit on unfinished tasks would be exceeded.
     case tooMany(Int)
     /// The limit on distinct combinations of kind and labels would be exceeded.
@@ -259,8 +259,8 @@ public struct TaskCounts: Sendable, Equatable {
 
     /// The number of tasks in a state.
     public internal(set) subscript(state: TaskState) -> Int {
-        get { Int(counts[state.place]) }
-        set { counts[state.place] = UInt64(newValue) }
+        get { Int(counts[state.ordinal]) }
+        set { counts[state.ordinal] = UInt64(newValue) }
     }
 
     /// The number of unfinished tasks.
@@ -290,7 +290,7 @@ extension Limits {
     /// size fit in the retention limit.
     public static let taskResultBytes = 128 << 10
     /// The maximum size of a progress report or failure reason in bytes.
-    public static let taskNoteBytes = 4_096
+    public static let taskReportBytes = 4_096
     /// The maximum number of labels of a task or worker.
     public static let taskLabels = 16
     /// The maximum number of dependencies of a task.

@@ -15,36 +15,36 @@ package struct RegisterWorker: TaskAction {
         (self.name, self.timeToLive, self.capacity, self.labels) = (name, timeToLive, capacity, labels)
     }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("worker", &name, .name.needed)
-        try f("ttl", &timeToLive, .span(1...Limits.queueMilliseconds).needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("worker", &name, .name.required)
+        try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds).required)
         try f("capacity", &capacity, .number(1...Int64(Limits.workerCapacity)))
         try f.sortedNames("labels", &labels, maxCount: Limits.taskLabels)
     }
 
-    package var permission: Need { Need(.acquire, .workers, name) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .workers, name) }
     package func usesReserve(in state: Keyspace) -> Bool { state.worker(name) == nil }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         let row = RowKey(.worker, name)
         if var worker = state.worker(name), state.renewLease(worker.lease, timeToLive: timeToLive) != nil {
             if (worker.capacity, worker.labels) != (capacity, labels) {
                 (worker.capacity, worker.labels) = (capacity, labels)
                 state.coordination.set(row, worker)
-                state.coordination.news.append(.changed(row))
+                state.coordination.notifications.append(.changed(row))
             }
             return .registered(worker, isNew: false)
         }
-        guard state.hasRoom else { throw .coordination(.full) }
+        guard state.hasCapacity else { throw .coordination(.full) }
         guard state.coordination.count(RowKey(.worker)) < Limits.workers else {
             throw .task(.tooManyWorkers(Limits.workers))
         }
-        let lease = state.grantLease(LeaseTerms(timeToLive: timeToLive, name: name), isPrivate: true)
-        state.coordination.hold(row, under: lease.id)
+        let lease = state.grantLease(LeaseSettings(timeToLive: timeToLive, name: name), isPrivate: true)
+        state.coordination.attachHold(row, under: lease.id)
         let worker = Worker(
             name: name, lease: lease.id, capacity: capacity, labels: labels, registeredAt: state.lastTime)
         state.coordination.set(row, worker)
-        state.coordination.news.append(.changed(row))
+        state.coordination.notifications.append(.changed(row))
         return .registered(worker, isNew: true)
     }
 }
@@ -56,17 +56,17 @@ package struct RemoveWorker: TaskAction {
     package init() {}
     package init(worker name: String) { self.name = name }
 
-    package mutating func fields<F: Fields>(_ f: inout F) throws(F.Failure) {
-        try f("worker", &name, .name.needed)
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("worker", &name, .name.required)
     }
 
-    package var permission: Need { Need(.acquire, .workers, name) }
+    package var permission: RequiredPermission { RequiredPermission(.acquire, .workers, name) }
 
-    package func carryOut(in state: inout Keyspace, for _: RequestID) throws(Refusal) -> TaskOutcome {
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         guard let worker = state.worker(name) else { throw .task(.workerNotFound(name)) }
         let time = state.lastTime
         let claims = state.coordination.endWorker(name, at: time)
-        state.coordination.letGo(RowKey(.worker, name), of: worker.lease)
+        state.coordination.detachHold(RowKey(.worker, name), of: worker.lease)
         state.endIfUnused(worker.lease)
         return .removed(name, claims: claims)
     }

@@ -6,26 +6,26 @@ import Primitives
 /// itself.
 final class OneVotePerTerm: Invariant {
     static let name = "I3"
-    static let promise =
+    static let summary =
         "A node votes at most once per term, even across restarts, and the vote is durable before it "
         + "is sent."
-    let facts: FactKinds = [.sentVote, .turned]
+    let eventKinds: SimulationEventKinds = [.sentVote, .turnEnded]
     private var votes: [Int: [Term: NodeID]] = [:]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .sent(let place, let message):
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .sent(let index, let message):
             switch message.body {
             case .voteRequest(let request) where !request.isPreVote:
-                try vote(of: chronicle.nodes[place], message.term, for: message.from, chronicle)
+                try vote(of: observations.nodes[index], message.term, for: message.from, observations)
             case .voteResponse(let response) where response.granted && !response.isPreVote:
-                try vote(of: chronicle.nodes[place], message.term, for: message.to, chronicle)
+                try vote(of: observations.nodes[index], message.term, for: message.to, observations)
             default: break
             }
-        case .turned(let place):
-            let node = chronicle.nodes[place]
+        case .turnEnded(let index):
+            let node = observations.nodes[index]
             guard let old = node.before.vote, node.before.term == node.now.term else { return }
-            try demand(
+            try require(
                 node.now.vote == old,
                 "\(node.name) withdrew its vote for \(old) in term \(node.now.term)")
         default: break
@@ -33,16 +33,16 @@ final class OneVotePerTerm: Invariant {
     }
 
     private func vote(
-        of node: NodeGhost, _ term: Term, for candidate: NodeID, _ chronicle: Chronicle
+        of node: NodeGhost, _ term: Term, for candidate: NodeID, _ observations: ClusterObservations
     ) throws(Violation) {
         var first = votes[node.index]?[term] ?? candidate
         // A node that lost its disk may grant its vote again to the term's elected leader.
-        if node.hasForgotten, chronicle.leaders[term] == Int(candidate.rawValue) - 1 { first = candidate }
+        if node.hasLostState, observations.leaders[term] == Int(candidate.rawValue) - 1 { first = candidate }
         votes[node.index, default: [:]][term] = first
-        try demand(
+        try require(
             first == candidate, "\(node.name) votes for \(first) and \(candidate) in term \(term)")
         let durable = node.disk.votes[term]
-        try demand(
+        try require(
             durable == candidate,
             "\(node.name) sent a vote for \(candidate) in term \(term), but its durable vote is "
                 + "\(durable?.description ?? "none")")

@@ -4,15 +4,15 @@ import Primitives
 /// A leader has voted for itself, so it cannot vote again in its term (thesis 3.4).
 final class LeadersDontVote: Invariant {
     static let name = "I5"
-    static let promise = "A leader never votes for another node in a term that it leads or has led."
-    let facts: FactKinds = [.sentVote]
+    static let summary = "A leader never votes for another node in a term that it leads or has led."
+    let eventKinds: SimulationEventKinds = [.sentVote]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .sent(let place, let message) = fact,
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .sent(let index, let message) = event,
             case .voteResponse(let response) = message.body, response.granted, !response.isPreVote
         else { return }
-        try demand(
-            chronicle.leaders[message.term] != place,
-            "\(chronicle.nodes[place].name) leads in term \(message.term) and votes for \(message.to)")
+        try require(
+            observations.leaders[message.term] != index,
+            "\(observations.nodes[index].name) leads in term \(message.term) and votes for \(message.to)")
     }
 }

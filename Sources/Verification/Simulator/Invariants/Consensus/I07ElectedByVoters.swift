@@ -5,41 +5,44 @@ import Primitives
 /// cluster for the same term". Figure 3.1 requires those votes to be durable.
 final class ElectedByVoters: Invariant {
     static let name = "I7"
-    static let promise =
+    static let summary =
         "A leader is elected by the durable votes of a quorum of its latest configuration, and is a "
         + "voter unless an uncommitted change removed it. Learners never campaign."
-    let facts: FactKinds = [.elected, .turned]
+    let eventKinds: SimulationEventKinds = [.elected, .turnEnded]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .elected(let place):
-            let node = chronicle.nodes[place]
-            guard let members = chronicle.source?.configuration(of: place) else { return }
-            try demand(
-                isVoter(node, members, chronicle), "\(node.name) was elected but is not a voter in \(members)"
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .elected(let index):
+            let node = observations.nodes[index]
+            guard let members = observations.source?.configuration(of: index) else { return }
+            try require(
+                isVoter(node, members, observations),
+                "\(node.name) was elected but is not a voter in \(members)"
             )
             let isReached = members.quorum.isReached { voter in
-                chronicle.node(voter)?.disk.votes[node.now.term] == node.id
+                observations.node(voter)?.disk.votes[node.now.term] == node.id
             }
-            try demand(
+            try require(
                 isReached, "\(node.name) is elected in term \(node.now.term) without a quorum of \(members)")
-        case .turned(let place):
-            let node = chronicle.nodes[place]
+        case .turnEnded(let index):
+            let node = observations.nodes[index]
             guard node.now.role == .candidate || node.now.role == .preCandidate,
                 node.before.role == .follower,
-                let members = chronicle.source?.configuration(of: place)
+                let members = observations.source?.configuration(of: index)
             else { return }
-            try demand(
-                isVoter(node, members, chronicle),
+            try require(
+                isVoter(node, members, observations),
                 "\(node.name) campaigned but is not a voter in \(members)")
         default: break
         }
     }
 
-    private func isVoter(_ node: NodeGhost, _ members: Configuration, _ chronicle: Chronicle) -> Bool {
+    private func isVoter(_ node: NodeGhost, _ members: Configuration, _ observations: ClusterObservations)
+        -> Bool
+    {
         if members.isVoter(node.id) { return true }
         // Thesis 4.2.2: until the change is committed the node may be needed.
-        let last = chronicle.configurations.last { $0.index <= node.now.commit }
+        let last = observations.configurations.last { $0.index <= node.now.commit }
         return node.now.configurationIndex > node.now.commit
             && last?.configuration.isVoter(node.id) == true
     }

@@ -6,20 +6,20 @@ import Primitives
 /// any log must have the same content and predecessor as every other entry at that position.
 final class LogMatching: Invariant {
     static let name = "I9"
-    static let promise =
+    static let summary =
         "Two logs that hold an entry of the same index and term are identical up to it, and hold only "
         + "entries that a leader created."
-    let facts: FactKinds = [.logged, .started]
+    let eventKinds: SimulationEventKinds = [.logged, .started]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .logged(let place, let change):
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .logged(let index, let change):
             guard let conflict = change.conflict else { return }
-            throw violation("in the log of \(chronicle.nodes[place].name): \(conflict)")
-        case .started(let place):
-            let node = chronicle.nodes[place]
-            try demand(
-                !node.isForeign,
+            throw violation("in the log of \(observations.nodes[index].name): \(conflict)")
+        case .started(let index):
+            let node = observations.nodes[index]
+            try require(
+                !node.hasUnknownEntries,
                 "\(node.name) recovered log entries that were never written, up to \(node.now.last)")
         default: break
         }

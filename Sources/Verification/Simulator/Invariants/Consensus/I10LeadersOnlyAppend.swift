@@ -5,12 +5,12 @@ import Primitives
 /// only appends new entries".
 final class LeadersOnlyAppend: Invariant {
     static let name = "I10"
-    static let promise = "A leader never removes or replaces an entry of its log."
-    let facts: FactKinds = [.logged]
+    static let summary = "A leader never removes or replaces an entry of its log."
+    let eventKinds: SimulationEventKinds = [.logged]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .logged(let place, let change) = fact else { return }
-        let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .logged(let index, let change) = event else { return }
+        let node = observations.nodes[index]
         guard node.now.role == .leader else { return }
         if let truncated = change.truncated {
             throw violation("leader \(node.name) truncated its log from \(truncated.from)")

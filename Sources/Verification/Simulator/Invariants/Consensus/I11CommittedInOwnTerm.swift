@@ -6,25 +6,25 @@ import Primitives
 /// replicas.
 final class CommittedInOwnTerm: Invariant {
     static let name = "I11"
-    static let promise =
+    static let summary =
         "Entries are first committed by a leader, and only up to an entry of its own term."
-    let facts: FactKinds = [.committed, .grown]
+    let eventKinds: SimulationEventKinds = [.committed, .firstCommitted]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .committed(let place):
-            let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .committed(let index):
+            let node = observations.nodes[index]
             guard node.now.role == .leader else { return }
             let term = node.memory.term(at: node.now.commit)
-            try demand(
+            try require(
                 term == node.now.term,
                 "\(node.name) leads in term \(node.now.term) and commits up to \(node.now.commit), an entry "
                     + "of term \(term?.description ?? "unknown")")
-        case .grown(let place, let from, let upTo):
-            let node = chronicle.nodes[place]
+        case .firstCommitted(let index, let from, let upTo):
+            let node = observations.nodes[index]
             // A node that commits its own removal as a voter was the leader until that point.
             let hasLed = node.before.role == .leader && node.before.term == node.now.term
-            try demand(
+            try require(
                 node.now.role == .leader || hasLed,
                 "\(node.name) is a \(node.now.role) and marked \(from)...\(upTo) as committed before "
                     + "any leader did")

@@ -5,22 +5,23 @@ import Primitives
 /// of the servers", on stable storage (figure 3.1: log[] is "updated on stable storage before responding").
 final class CommittedIsDurable: Invariant {
     static let name = "I12"
-    static let promise = "An entry is durable on a quorum when it is committed."
-    let facts: FactKinds = [.grown]
+    static let summary = "An entry is durable on a quorum when it is committed."
+    let eventKinds: SimulationEventKinds = [.firstCommitted]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .grown(let place, _, let upTo) = fact,
-            let members = chronicle.source?.configuration(of: place)
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .firstCommitted(let index, _, let upTo) = event,
+            let members = observations.source?.configuration(of: index)
         else { return }
         let isHeld = members.quorum.isReached { voter in
-            guard let node = chronicle.node(voter) else { return false }
-            return node.holds(upTo, of: chronicle.ledger)
+            guard let node = observations.node(voter) else { return false }
+            return node.holds(upTo, of: observations.committedLog)
         }
         if isHeld { return }
-        let held = chronicle.nodes.map { "\($0.name) \($0.disk.log.last)" }
+        let held = observations.nodes.map { "\($0.name) \($0.disk.log.last)" }
         throw violation(
-            "\(chronicle.nodes[place].name) commits up to \(upTo)@\(chronicle.ledger.last.term), which is "
-                + "not durable on a quorum: \(held.joined(separator: ", "))")
+            "\(observations.nodes[index].name) commits up to "
+                + "\(upTo)@\(observations.committedLog.last.term), which is not durable on a quorum: "
+                + "\(held.joined(separator: ", "))")
     }
 }
 

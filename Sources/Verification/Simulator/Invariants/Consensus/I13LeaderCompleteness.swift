@@ -5,24 +5,24 @@ import Primitives
 /// will be present in the logs of the leaders for all higher-numbered terms".
 final class LeaderCompleteness: Invariant {
     static let name = "I13"
-    static let promise =
+    static let summary =
         "A new leader's log contains every entry committed in earlier terms."
-    let facts: FactKinds = [.elected, .grown]
+    let eventKinds: SimulationEventKinds = [.elected, .firstCommitted]
     /// The commit index reached by each term. Delayed votes may elect a leader in a term that other nodes
     /// left long ago.
     private var commits: [(upTo: LogIndex, term: Term)] = []
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .grown(let place, _, let upTo):
-            let term = chronicle.nodes[place].now.term
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .firstCommitted(let index, _, let upTo):
+            let term = observations.nodes[index].now.term
             if commits.last?.term == term { commits.removeLast() }
             commits.append((upTo, term))
-        case .elected(let place):
-            let node = chronicle.nodes[place]
+        case .elected(let index):
+            let node = observations.nodes[index]
             guard let last = commits.last(where: { $0.term < node.now.term })?.upTo else { return }
-            try demand(
-                node.memory.chain(at: last) == chronicle.ledger.chain(at: last),
+            try require(
+                node.memory.chain(at: last) == observations.committedLog.chain(at: last),
                 "\(node.name) is elected in term \(node.now.term) without entry \(last), which was committed "
                     + "before; its log ends at \(node.memory.last)")
         default: break

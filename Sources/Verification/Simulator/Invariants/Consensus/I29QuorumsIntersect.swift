@@ -7,38 +7,41 @@ import Primitives
 /// will not vote for them. Checked when a node starts or changes its configuration.
 final class QuorumsIntersect: Invariant {
     static let name = "I29"
-    static let promise = "Any two quorums that nodes could use at the same time have a node in common."
-    let facts: FactKinds = [.started, .turned]
+    static let summary = "Any two quorums that nodes could use at the same time have a node in common."
+    let eventKinds: SimulationEventKinds = [.started, .turnEnded]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .started(let place): try check(place, chronicle)
-        case .turned(let place):
-            let node = chronicle.nodes[place]
-            if node.now.configurationIndex != node.before.configurationIndex { try check(place, chronicle) }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .started(let index): try check(index, observations)
+        case .turnEnded(let index):
+            let node = observations.nodes[index]
+            if node.now.configurationIndex != node.before.configurationIndex {
+                try check(index, observations)
+            }
         default: break
         }
     }
 
-    private func check(_ place: Int, _ chronicle: Chronicle) throws(Violation) {
-        guard let source = chronicle.source, let own = source.configuration(of: place),
-            holdsLastChange(chronicle.nodes[place], chronicle)
+    private func check(_ index: Int, _ observations: ClusterObservations) throws(Violation) {
+        guard let source = observations.source, let own = source.configuration(of: index),
+            holdsLastChange(observations.nodes[index], observations)
         else { return }
-        for node in chronicle.nodes where node.isAlive && node.index != place {
-            guard holdsLastChange(node, chronicle), let other = source.configuration(of: node.index),
+        for node in observations.nodes where node.isAlive && node.index != index {
+            guard holdsLastChange(node, observations), let other = source.configuration(of: node.index),
                 other != own
             else { continue }
-            try demand(
+            try require(
                 Self.mustIntersect(own, other),
-                "\(chronicle.nodes[place].name) uses \(own) and \(node.name) uses \(other): their "
+                "\(observations.nodes[index].name) uses \(own) and \(node.name) uses \(other): their "
                     + "quorums may be disjoint")
         }
     }
 
-    private func holdsLastChange(_ node: NodeGhost, _ chronicle: Chronicle) -> Bool {
-        let last = chronicle.configurations.last?.index ?? .zero
+    private func holdsLastChange(_ node: NodeGhost, _ observations: ClusterObservations) -> Bool {
+        let last = observations.configurations.last?.index ?? .zero
         // An entry from a former leader may occupy the same index or a later one.
-        return node.now.commit >= last || node.memory.chain(at: last) == chronicle.ledger.chain(at: last)
+        return node.now.commit >= last
+            || node.memory.chain(at: last) == observations.committedLog.chain(at: last)
     }
 
     /// Returns whether every quorum of `a` intersects every quorum of `b`, by trying all subsets of nodes.

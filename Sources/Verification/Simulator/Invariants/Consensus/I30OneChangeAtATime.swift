@@ -6,26 +6,28 @@ import Primitives
 /// term.
 final class OneChangeAtATime: Invariant {
     static let name = "I30"
-    static let promise =
+    static let summary =
         "At most one configuration of a log is uncommitted, and a leader adds none before it has committed "
         + "in its term."
-    let facts: FactKinds = [.logged]
+    let eventKinds: SimulationEventKinds = [.logged]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .logged(let place, let change) = fact, !change.configurations.isEmpty else { return }
-        let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .logged(let index, let change) = event, !change.configurations.isEmpty else { return }
+        let node = observations.nodes[index]
         // A follower may receive in one message several changes that the leader committed in sequence, so
         // count only those that no node has committed.
-        let open = node.configurations.filter { $0.index > max(node.now.commit, chronicle.ledger.lastIndex) }
-        try demand(
+        let open = node.configurations.filter {
+            $0.index > max(node.now.commit, observations.committedLog.lastIndex)
+        }
+        try require(
             open.count <= 1,
             "\(node.name) has uncommitted configurations at \(open.map { "\($0.index)" })")
         // Entries received from other nodes earlier in this turn belong to an earlier term.
         guard node.now.role == .leader,
             change.configurations.contains(where: { node.memory.term(at: $0.index) == node.now.term })
         else { return }
-        try demand(
-            chronicle.ledger.last.term == node.now.term,
+        try require(
+            observations.committedLog.last.term == node.now.term,
             "\(node.name) changes members before it has committed in term \(node.now.term)")
     }
 }

@@ -6,7 +6,7 @@ import Store
 /// The reference model of barriers.
 struct BarrierModel {
     /// The result of a barrier operation or of a party's wait.
-    enum Fate: Equatable {
+    enum ExpectedResult: Equatable {
         case released(UInt64, index: Int?, parties: Int)
         case waiting(UInt64, arrived: Int, parties: Int)
         case arrived(UInt64, arrived: Int, parties: Int)
@@ -19,7 +19,7 @@ struct BarrierModel {
         case deleted
         case noLease
         case refusedBroken(UInt64, BarrierBreak.Cause)
-        case refused(BarrierRefusal)
+        case refused(BarrierRejection)
 
         init(_ outcome: BarrierOutcome) {
             self =
@@ -46,17 +46,17 @@ struct BarrierModel {
         init?(_ outcome: Outcome) {
             switch outcome {
             case .coordinated:
-                guard let outcome = outcome.given(BarrierOutcome.self) else { return nil }
-                self = Fate(outcome)
-            case .refused(.coordination(.leaseNotFound)): self = .noLease
-            case .refused(.coordination(.barrier(.broken(let how)))):
+                guard let outcome = outcome.output(BarrierOutcome.self) else { return nil }
+                self = ExpectedResult(outcome)
+            case .rejected(.coordination(.leaseNotFound)): self = .noLease
+            case .rejected(.coordination(.barrier(.broken(let how)))):
                 self = .refusedBroken(how.generation, how.cause)
-            case .refused(.coordination(.barrier(let refusal))): self = .refused(refusal)
+            case .rejected(.coordination(.barrier(let rejection))): self = .refused(rejection)
             default: return nil
             }
         }
 
-        var isRefusal: Bool {
+        var isRejection: Bool {
             switch self {
             case .noLease, .refusedBroken, .refused: true
             default: false
@@ -72,55 +72,56 @@ struct BarrierModel {
         /// The position in arrival order, or zero until all parties have arrived.
         var index = 0
         var hasLeft = false
-        var isTold = false
+        var isNotified = false
     }
 
     struct Barrier: Equatable {
         var name: String
-        var terms: BarrierTerms
+        var settings: BarrierSettings
         var generation: UInt64 = 1
         /// The members that have arrived, in order. Empty if the barrier stays open.
-        var here: [Member] = []
+        var arrivedMembers: [Member] = []
         /// The most recently released generation, its members, and how many of them have left.
         var released: UInt64 = 0
-        var gone: [Member] = []
+        var releasedMembers: [Member] = []
         var left = 0
         var broken: BarrierBreak.Cause?
 
-        var isOpen: Bool { terms.isOnce && released == generation }
+        var isOpen: Bool { settings.isOnce && released == generation }
         /// The number of arrivals that the barrier reports.
-        var count: Int { isOpen ? gone.count : here.count }
+        var count: Int { isOpen ? releasedMembers.count : arrivedMembers.count }
     }
 
     var barriers: [String: Barrier] = [:]
     /// The results of the waits that the current entry ended.
-    var ended: [RequestID: Fate] = [:]
+    var ended: [RequestID: ExpectedResult] = [:]
 
     /// Applies an action, given the live `leases`. Returns nil if the action is unrelated to barriers.
-    mutating func follow(_ action: any Action, _ request: RequestID, _ leases: Set<String>) -> Fate? {
+    mutating func apply(_ action: any Action, _ request: RequestID, _ leases: Set<String>) -> ExpectedResult?
+    {
         switch action {
         case let put as PutBarrier:
             guard barriers[put.barrier] == nil else {
-                return change(put.barrier) { barrier, _ in barrier.configure(put.terms) }
+                return change(put.barrier) { barrier, _ in barrier.configure(put.settings) }
             }
-            barriers[put.barrier] = Barrier(name: put.barrier, terms: put.terms)
+            barriers[put.barrier] = Barrier(name: put.barrier, settings: put.settings)
             return .configured(isNew: true)
-        case let asked as ArriveAtBarrier:
-            if let lease = asked.arrival.lease, !leases.contains(lease) { return .noLease }
-            let isNew = barriers[asked.barrier] == nil
-            if isNew, asked.arrival.parties > 0 {
-                let terms = BarrierTerms { $0.parties = asked.arrival.parties }
-                barriers[asked.barrier] = Barrier(name: asked.barrier, terms: terms)
+        case let command as ArriveAtBarrier:
+            if let lease = command.arrival.lease, !leases.contains(lease) { return .noLease }
+            let isNew = barriers[command.barrier] == nil
+            if isNew, command.arrival.parties > 0 {
+                let settings = BarrierSettings { $0.parties = command.arrival.parties }
+                barriers[command.barrier] = Barrier(name: command.barrier, settings: settings)
             }
-            let fate = change(asked.barrier) { $0.arrive(asked.arrival, request, &$1) }
-            if isNew, fate.isRefusal { barriers[asked.barrier] = nil }
-            return fate
-        case let asked as LeaveBarrier:
-            return change(asked.barrier) { $0.leave(asked.member, asked.wait, request, &$1) }
-        case let asked as ResetBarrier: return change(asked.barrier) { $0.reset(&$1) }
-        case let asked as DeleteBarrier:
-            guard barriers[asked.barrier] != nil else { return .refused(.notFound(asked.barrier)) }
-            end(asked.barrier)
+            let result = change(command.barrier) { $0.arrive(command.arrival, request, &$1) }
+            if isNew, result.isRejection { barriers[command.barrier] = nil }
+            return result
+        case let command as LeaveBarrier:
+            return change(command.barrier) { $0.leave(command.member, command.wait, request, &$1) }
+        case let command as ResetBarrier: return change(command.barrier) { $0.reset(&$1) }
+        case let command as DeleteBarrier:
+            guard barriers[command.barrier] != nil else { return .refused(.notFound(command.barrier)) }
+            end(command.barrier)
             return .deleted
         default: return nil
         }
@@ -128,12 +129,12 @@ struct BarrierModel {
 
     /// Applies `body` to a barrier, and discards the change if it is rejected.
     private mutating func change(
-        _ name: String, _ body: (inout Barrier, inout [RequestID: Fate]) -> Fate
-    ) -> Fate {
+        _ name: String, _ body: (inout Barrier, inout [RequestID: ExpectedResult]) -> ExpectedResult
+    ) -> ExpectedResult {
         guard var barrier = barriers[name] else { return .refused(.notFound(name)) }
-        let fate = body(&barrier, &ended)
-        if !fate.isRefusal { barriers[name] = barrier }
-        return fate
+        let result = body(&barrier, &ended)
+        if !result.isRejection { barriers[name] = barrier }
+        return result
     }
 
     /// Deletes a barrier.
@@ -145,49 +146,52 @@ struct BarrierModel {
     /// Withdraws a waiting request whose client has disconnected.
     mutating func abandon(_ request: RequestID) {
         for name in barriers.keys {
-            barriers[name]?.here.removeAll { $0.request == request }
-            if let place = barriers[name]?.gone.firstIndex(where: { $0.request == request }) {
-                barriers[name]?.gone[place].request = nil
+            barriers[name]?.arrivedMembers.removeAll { $0.request == request }
+            if let index = barriers[name]?.releasedMembers.firstIndex(where: { $0.request == request }) {
+                barriers[name]?.releasedMembers[index].request = nil
             }
         }
     }
 
     /// Handles leases that ended together. If several members could have broken a barrier, the model accepts
     /// the store's choice.
-    mutating func end(leases: Set<String>, told: (String) -> BarrierBreak.Cause?) {
+    mutating func end(leases: Set<String>, reported: (String) -> BarrierBreak.Cause?) {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }
-            let lost = barrier.here.filter { $0.lease.map(leases.contains) ?? false }.map(\.name)
+            let lost = barrier.arrivedMembers.filter { $0.lease.map(leases.contains) ?? false }.map(\.name)
             if let first = lost.first {
                 let causes = lost.map { BarrierBreak.Cause.leaseEnded(member: $0) }
                 let cause =
-                    told(name).flatMap { causes.contains($0) ? $0 : nil } ?? .leaseEnded(member: first)
-                barrier.breakUp(cause, &ended)
+                    reported(name).flatMap { causes.contains($0) ? $0 : nil } ?? .leaseEnded(member: first)
+                barrier.breakGeneration(cause, &ended)
                 barrier.broken = cause
             }
-            for place in barrier.gone.indices where barrier.gone[place].lease.map(leases.contains) ?? false {
-                barrier.gone[place].lease = nil
-                barrier.markLeft(place, &ended)
+            for index in barrier.releasedMembers.indices
+            where barrier.releasedMembers[index].lease.map(leases.contains) ?? false {
+                barrier.releasedMembers[index].lease = nil
+                barrier.markLeft(index, &ended)
             }
             barriers[name] = barrier
         }
     }
 
     /// Applies a timeout that the store reported, and returns whether its result is valid.
-    mutating func timeOut(_ request: RequestID, _ fate: Fate) -> Bool {
+    mutating func timeOut(_ request: RequestID, _ result: ExpectedResult) -> Bool {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }
-            if let place = barrier.here.firstIndex(where: { $0.request == request }) {
-                barrier.here[place].request = nil
+            if let index = barrier.arrivedMembers.firstIndex(where: { $0.request == request }) {
+                barrier.arrivedMembers[index].request = nil
                 barriers[name] = barrier
-                return fate
+                return result
                     == .arrived(
-                        barrier.generation, arrived: barrier.here.count, parties: barrier.terms.parties)
+                        barrier.generation, arrived: barrier.arrivedMembers.count,
+                        parties: barrier.settings.parties)
             }
-            if let place = barrier.gone.firstIndex(where: { $0.request == request }) {
-                barrier.gone[place].request = nil
+            if let index = barrier.releasedMembers.firstIndex(where: { $0.request == request }) {
+                barrier.releasedMembers[index].request = nil
                 barriers[name] = barrier
-                return fate == .left(barrier.released, left: barrier.left, parties: barrier.gone.count)
+                return result
+                    == .left(barrier.released, left: barrier.left, parties: barrier.releasedMembers.count)
             }
         }
         return false
@@ -197,118 +201,130 @@ struct BarrierModel {
 // MARK: - One barrier
 
 extension BarrierModel.Barrier {
-    typealias Ended = [RequestID: BarrierModel.Fate]
+    typealias Ended = [RequestID: BarrierModel.ExpectedResult]
 
-    fileprivate mutating func configure(_ terms: BarrierTerms) -> BarrierModel.Fate {
-        let isSame = terms.parties == self.terms.parties && terms.isOnce == self.terms.isOnce
-        guard isSame || count == 0 else { return .refused(.otherParties(name, parties: self.terms.parties)) }
-        self.terms = terms
+    fileprivate mutating func configure(_ settings: BarrierSettings) -> BarrierModel.ExpectedResult {
+        let isSame = settings.parties == self.settings.parties && settings.isOnce == self.settings.isOnce
+        guard isSame || count == 0 else {
+            return .refused(.partiesMismatch(name, parties: self.settings.parties))
+        }
+        self.settings = settings
         return .configured(isNew: false)
     }
 
     fileprivate mutating func arrive(
-        _ asked: Arrival, _ request: RequestID, _ ended: inout Ended
-    ) -> BarrierModel.Fate {
-        if asked.parties > 0, asked.parties != terms.parties {
-            return .refused(.otherParties(name, parties: terms.parties))
+        _ command: Arrival, _ request: RequestID, _ ended: inout Ended
+    ) -> BarrierModel.ExpectedResult {
+        if command.parties > 0, command.parties != settings.parties {
+            return .refused(.partiesMismatch(name, parties: settings.parties))
         }
-        let old = gone.firstIndex { $0.name == asked.member }
-        if let wanted = asked.generation, wanted != generation {
+        let old = releasedMembers.firstIndex { $0.name == command.member }
+        if let wanted = command.generation, wanted != generation {
             guard wanted == released, let old else {
-                return .refused(.otherGeneration(name, current: generation))
+                return .refused(.generationMismatch(name, current: generation))
             }
-            return tell(old)
+            return notify(old)
         }
-        if let old, !gone[old].isTold, asked.generation == nil { return tell(old) }
+        if let old, !releasedMembers[old].isNotified, command.generation == nil { return notify(old) }
         if let broken { return .refusedBroken(generation, broken) }
-        if isOpen { return .released(released, index: old.map { gone[$0].index }, parties: gone.count) }
+        if isOpen {
+            return .released(
+                released, index: old.map { releasedMembers[$0].index }, parties: releasedMembers.count)
+        }
         if let old { markLeft(old, &ended) }
-        let place = here.firstIndex { $0.name == asked.member } ?? here.endIndex
-        if place == here.endIndex { here.append(BarrierModel.Member(name: asked.member)) }
-        here[place].lease = asked.lease
-        if here.count == terms.parties { return release(place, &ended) }
-        let now = BarrierModel.Fate.arrived(generation, arrived: here.count, parties: terms.parties)
-        if let waiting = here[place].request { ended[waiting] = now }
-        here[place].request = asked.wait > 0 ? request : nil
-        return asked.wait > 0 ? .waiting(generation, arrived: here.count, parties: terms.parties) : now
+        let index = arrivedMembers.firstIndex { $0.name == command.member } ?? arrivedMembers.endIndex
+        if index == arrivedMembers.endIndex {
+            arrivedMembers.append(BarrierModel.Member(name: command.member))
+        }
+        arrivedMembers[index].lease = command.lease
+        if arrivedMembers.count == settings.parties { return release(index, &ended) }
+        let now = BarrierModel.ExpectedResult.arrived(
+            generation, arrived: arrivedMembers.count, parties: settings.parties)
+        if let waiting = arrivedMembers[index].request { ended[waiting] = now }
+        arrivedMembers[index].request = command.wait > 0 ? request : nil
+        return command.wait > 0
+            ? .waiting(generation, arrived: arrivedMembers.count, parties: settings.parties) : now
     }
 
-    private mutating func tell(_ place: Int) -> BarrierModel.Fate {
-        gone[place].isTold = true
-        return .released(released, index: gone[place].index, parties: gone.count)
+    private mutating func notify(_ index: Int) -> BarrierModel.ExpectedResult {
+        releasedMembers[index].isNotified = true
+        return .released(released, index: releasedMembers[index].index, parties: releasedMembers.count)
     }
 
     /// Releases the barrier. `last` is the index of the last member to arrive.
-    private mutating func release(_ last: Int, _ ended: inout Ended) -> BarrierModel.Fate {
-        for member in gone {
+    private mutating func release(_ last: Int, _ ended: inout Ended) -> BarrierModel.ExpectedResult {
+        for member in releasedMembers {
             if let waiting = member.request { ended[waiting] = .broken(released, .overtaken) }
         }
-        for place in here.indices {
-            here[place].index = place + 1
-            here[place].isTold = place == last || here[place].request != nil
-            if let waiting = here[place].request {
-                ended[waiting] = .released(generation, index: place + 1, parties: terms.parties)
+        for index in arrivedMembers.indices {
+            arrivedMembers[index].index = index + 1
+            arrivedMembers[index].isNotified = index == last || arrivedMembers[index].request != nil
+            if let waiting = arrivedMembers[index].request {
+                ended[waiting] = .released(generation, index: index + 1, parties: settings.parties)
             }
-            here[place].request = nil
+            arrivedMembers[index].request = nil
         }
-        (gone, here, released, left) = (here, [], generation, 0)
-        if !terms.isOnce { generation += 1 }
-        return .released(released, index: last + 1, parties: terms.parties)
+        (releasedMembers, arrivedMembers, released, left) = (arrivedMembers, [], generation, 0)
+        if !settings.isOnce { generation += 1 }
+        return .released(released, index: last + 1, parties: settings.parties)
     }
 
     fileprivate mutating func leave(
         _ name: String, _ wait: Int64, _ request: RequestID, _ ended: inout Ended
-    ) -> BarrierModel.Fate {
-        if let place = here.firstIndex(where: { $0.name == name }) {
-            let member = here.remove(at: place)
-            let fate = BarrierModel.Fate.withdrawn(generation, arrived: here.count, parties: terms.parties)
-            if let waiting = member.request { ended[waiting] = fate }
-            return fate
+    ) -> BarrierModel.ExpectedResult {
+        if let index = arrivedMembers.firstIndex(where: { $0.name == name }) {
+            let member = arrivedMembers.remove(at: index)
+            let result = BarrierModel.ExpectedResult.withdrawn(
+                generation, arrived: arrivedMembers.count, parties: settings.parties)
+            if let waiting = member.request { ended[waiting] = result }
+            return result
         }
-        guard let place = gone.firstIndex(where: { $0.name == name }) else {
+        guard let index = releasedMembers.firstIndex(where: { $0.name == name }) else {
             if let broken { return .refusedBroken(generation, broken) }
             return .refused(.notArrived(self.name, member: name))
         }
-        markLeft(place, &ended)
-        let now = BarrierModel.Fate.left(released, left: left, parties: gone.count)
-        let waits = wait > 0 && left < gone.count
-        if let waiting = gone[place].request { ended[waiting] = now }
-        gone[place].request = waits ? request : nil
-        return waits ? .leaving(released, left: left, parties: gone.count) : now
+        markLeft(index, &ended)
+        let now = BarrierModel.ExpectedResult.left(released, left: left, parties: releasedMembers.count)
+        let waits = wait > 0 && left < releasedMembers.count
+        if let waiting = releasedMembers[index].request { ended[waiting] = now }
+        releasedMembers[index].request = waits ? request : nil
+        return waits ? .leaving(released, left: left, parties: releasedMembers.count) : now
     }
 
-    fileprivate mutating func markLeft(_ place: Int, _ ended: inout Ended) {
-        guard !gone[place].hasLeft else { return }
-        (gone[place].hasLeft, gone[place].isTold, gone[place].lease) = (true, true, nil)
+    fileprivate mutating func markLeft(_ index: Int, _ ended: inout Ended) {
+        guard !releasedMembers[index].hasLeft else { return }
+        (releasedMembers[index].hasLeft, releasedMembers[index].isNotified, releasedMembers[index].lease) = (
+            true, true, nil
+        )
         left += 1
-        guard left == gone.count else { return }
-        for place in gone.indices {
-            if let waiting = gone[place].request {
-                ended[waiting] = .left(released, left: left, parties: gone.count)
+        guard left == releasedMembers.count else { return }
+        for index in releasedMembers.indices {
+            if let waiting = releasedMembers[index].request {
+                ended[waiting] = .left(released, left: left, parties: releasedMembers.count)
             }
-            gone[place].request = nil
+            releasedMembers[index].request = nil
         }
     }
 
-    fileprivate mutating func reset(_ ended: inout Ended) -> BarrierModel.Fate {
+    fileprivate mutating func reset(_ ended: inout Ended) -> BarrierModel.ExpectedResult {
         end(.reset, &ended)
         generation += 1
         broken = nil
         return .reset(generation)
     }
 
-    fileprivate mutating func breakUp(_ cause: BarrierBreak.Cause, _ ended: inout Ended) {
-        for member in here {
+    fileprivate mutating func breakGeneration(_ cause: BarrierBreak.Cause, _ ended: inout Ended) {
+        for member in arrivedMembers {
             if let waiting = member.request { ended[waiting] = .broken(generation, cause) }
         }
-        here = []
+        arrivedMembers = []
     }
 
     fileprivate mutating func end(_ cause: BarrierBreak.Cause, _ ended: inout Ended) {
-        breakUp(cause, &ended)
-        for member in gone {
+        breakGeneration(cause, &ended)
+        for member in releasedMembers {
             if let waiting = member.request { ended[waiting] = .broken(released, cause) }
         }
-        (gone, released, left) = ([], 0, 0)
+        (releasedMembers, released, left) = ([], 0, 0)
     }
 }

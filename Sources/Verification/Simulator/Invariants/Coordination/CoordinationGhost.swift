@@ -5,17 +5,17 @@ import Store
 /// An entry's effect on leases, locks, queues and other coordination state, and that state afterwards.
 struct CoordinationGhost: Sendable {
     /// A lock, an election or a semaphore.
-    struct Seat: Sendable {
-        var state: SeatState
-        var holders: [SeatGrant]
-        var waiters: [SeatCandidate]
+    struct LockSnapshot: Sendable {
+        var state: LockState
+        var holders: [LockGrant]
+        var waiters: [LockQueueEntry]
     }
 
     /// A barrier with the members of its current and its last released generation, in arrival order.
     struct Barrier: Sendable {
         var state: Store.Barrier
-        var here: [BarrierMember]
-        var gone: [BarrierMember]
+        var arrivedMembers: [BarrierMember]
+        var releasedMembers: [BarrierMember]
     }
 
     /// The entry's command, without its fences.
@@ -23,9 +23,9 @@ struct CoordinationGhost: Sendable {
     /// The fencing tokens that must be current for the command to take effect.
     var fences: [Fence] = []
     /// The notifications that the entry produced.
-    var news: [Coordination.News]
+    var notifications: [Coordination.Notification]
     var leases: [Lease]
-    var seats: [Seat]
+    var locks: [LockSnapshot]
     var queues: [Queue]
     var barriers: [Barrier]
     /// Nil if the entry is unrelated to tasks.
@@ -41,13 +41,16 @@ struct CoordinationGhost: Sendable {
     var isFiring: Bool { if case .coordinate(.timers) = command.operation { true } else { false } }
 
     /// Whether the entry rewinds the log's time.
-    var turnsBack: Bool {
-        if case .coordinate(.timers(.turnBack)) = command.operation { true } else { false }
+    var rewindsTime: Bool {
+        if case .coordinate(.timers(.rewind)) = command.operation { true } else { false }
     }
 
     /// Returns nil if the entry is unrelated to coordination.
-    init?(of entry: EntryBook.Known, _ news: [Coordination.News], _ keyspace: borrowing Keyspace) {
-        guard entry.kind == .command, Self.isAbout(entry.payload),
+    init?(
+        of entry: EntryRegistry.RecordedEntry, _ notifications: [Coordination.Notification],
+        _ keyspace: borrowing Keyspace
+    ) {
+        guard entry.kind == .command, Self.isCoordination(entry.payload),
             let command = try? Command(decoding: entry.payload)
         else { return nil }
         self.command = command
@@ -55,35 +58,36 @@ struct CoordinationGhost: Sendable {
             self.fences = fences
             self.command.operation = operation
         }
-        self.news = news
+        self.notifications = notifications
         leases = keyspace.leases(limit: 1000)
         queues = keyspace.queues(limit: 100)
         barriers = keyspace.barriers(limit: 100).map { state in
             Barrier(
-                state: state, here: keyspace.members(of: state, generation: state.generation),
-                gone: state.released == 0 ? [] : keyspace.members(of: state, generation: state.released))
+                state: state, arrivedMembers: keyspace.members(of: state, generation: state.generation),
+                releasedMembers: state.released == 0
+                    ? [] : keyspace.members(of: state, generation: state.released))
         }
         work = WorkGhost(after: self.command, keyspace)
         jobs = JobGhost(after: self.command, keyspace)
         inboxes = InboxGhost(after: self.command, keyspace)
-        seats = []
-        for kind in SeatKind.allCases {
-            for state in keyspace.seats(kind, limit: 100) {
-                seats.append(
-                    Seat(
-                        state: state, holders: keyspace.holders(of: state.seat, limit: 1000),
-                        waiters: keyspace.queue(of: state.seat, limit: 1000)))
+        locks = []
+        for kind in LockKind.allCases {
+            for state in keyspace.locks(kind, limit: 100) {
+                locks.append(
+                    LockSnapshot(
+                        state: state, holders: keyspace.holders(of: state.lock, limit: 1000),
+                        waiters: keyspace.queue(of: state.lock, limit: 1000)))
             }
         }
         keys = [:]
-        if case .success(let page) = keyspace.range(.prefix([CoordinationClient.keyStart]), limit: 100) {
+        if case .success(let page) = keyspace.range(.prefix([CoordinationClient.keyPrefix]), limit: 100) {
             for item in page.items { keys[item.key] = .some(item.lease) }
         }
     }
 
     /// Matches operation codes 8 to 11 in a command with an empty principal: leased puts, coordination
     /// commands, and commands with an idempotency key or a fence.
-    private static func isAbout(_ payload: [UInt8]) -> Bool {
+    private static func isCoordination(_ payload: [UInt8]) -> Bool {
         payload.count > 26 && payload[25] == 0 && (8...11).contains(payload[26])
     }
 }
@@ -91,23 +95,24 @@ struct CoordinationGhost: Sendable {
 /// An invariant that is checked on each committed coordination entry.
 protocol CoordinationInvariant: Invariant {
     /// Checks the next such entry, which belongs to `term`.
-    func judge(
+    func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation)
 }
 
 extension CoordinationInvariant {
-    var facts: FactKinds { [.grown] }
+    var eventKinds: SimulationEventKinds { [.firstCommitted] }
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .grown(_, let from, let upTo) = fact else { return }
-        try chronicle.forEachCoordination(from: from, upTo: upTo) { index, applied, ghost throws(Violation) in
-            try judge(applied, ghost, term: chronicle.ledger.term(at: index) ?? .zero, index)
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .firstCommitted(_, let from, let upTo) = event else { return }
+        try observations.forEachCoordination(from: from, upTo: upTo) {
+            index, applied, ghost throws(Violation) in
+            try check(applied, ghost, term: observations.committedLog.term(at: index) ?? .zero, index)
         }
     }
 }
 
-extension Chronicle {
+extension ClusterObservations {
     /// Calls `body` for each coordination entry in a range.
     func forEachCoordination(
         from: LogIndex, upTo: LogIndex,
@@ -128,7 +133,7 @@ extension StoreGhost.Applied {
     /// reuse or a stale fence.
     var ownOutcome: Outcome? {
         switch outcome {
-        case .replayed, .refused(.cancelled), .refused(.keyReused), .refused(.fenceStale), nil: nil
+        case .replayed, .rejected(.cancelled), .rejected(.keyReused), .rejected(.fenceStale), nil: nil
         case let own?: own
         }
     }
@@ -136,7 +141,7 @@ extension StoreGhost.Applied {
     /// Whether this is the request's first execution, whose outcome is stored under its idempotency key.
     var isFirst: Bool {
         switch outcome {
-        case .replayed, .refused(.cancelled), .refused(.keyReused), nil: false
+        case .replayed, .rejected(.cancelled), .rejected(.keyReused), nil: false
         default: true
         }
     }

@@ -8,10 +8,10 @@ import Store
 /// I52 checks that messages do not expire early.
 final class MessagesInOneOrder: CoordinationInvariant {
     static let name = "I53"
-    static let promise =
+    static let summary =
         "Every inbox holds each logged message once, in log order, until it is taken or expires."
 
-    private struct Kept: Equatable {
+    private struct StoredMessage: Equatable {
         var number: UInt64
         var id: RequestID
         var sender: String
@@ -21,31 +21,31 @@ final class MessagesInOneOrder: CoordinationInvariant {
         var timer: UInt64 = 0
     }
 
-    private var inboxes: [String: [Kept]] = [:]
+    private var inboxes: [String: [StoredMessage]] = [:]
     /// The lease of each participant, by name.
     private var participants: [String: String] = [:]
     private var leases: Set<String> = []
     private var lastNumber: UInt64 = 0
 
-    func judge(
+    func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation) {
         if let outcome = applied.ownOutcome {
             switch ghost.command.operation {
-            case .coordinate(.act(let action)): try follow(action.value, outcome, applied.request, index)
+            case .coordinate(.act(let action)): try apply(action.value, outcome, applied.request, index)
             case .coordinate(.timers(.fire(let leader, let numbers))) where leader == term:
                 for name in inboxes.keys { inboxes[name]?.removeAll { numbers.contains($0.timer) } }
             default: break
             }
         }
-        let living = Set(ghost.leases.map(\.id))
-        let ended = leases.subtracting(living)
+        let liveLeases = Set(ghost.leases.map(\.id))
+        let ended = leases.subtracting(liveLeases)
         participants = participants.filter { !ended.contains($0.value) }
-        leases = living
+        leases = liveLeases
         if let found = ghost.inboxes { try compare(found, index) }
     }
 
-    private func follow(
+    private func apply(
         _ action: any Action, _ outcome: Outcome, _ request: RequestID, _ index: LogIndex
     ) throws(Violation) {
         switch action {
@@ -54,68 +54,68 @@ final class MessagesInOneOrder: CoordinationInvariant {
             guard case .coordinated(.participant(.registered(let participant, _, let isNew))) = outcome else {
                 throw violation("entry \(index) does not register \(name): \(outcome)")
             }
-            try demand(
+            try require(
                 isNew == (participants[name] == nil),
                 "entry \(index) registers \(name) as \(isNew ? "new" : "known")")
             participants[name] = participant.lease
         case let remove as RemoveParticipant:
             let name = remove.name
             let isKnown = participants.removeValue(forKey: name) != nil
-            try demand(
+            try require(
                 outcome
                     == (isKnown
                         ? .coordinated(.participant(.removed(name)))
-                        : .refused(.coordination(.participant(.notFound(name))))),
+                        : .rejected(.coordination(.participant(.notFound(name))))),
                 "entry \(index) removes \(name), \(isKnown ? "known" : "not known"): \(outcome)")
-        case let action as SendLoggedMessage: try send(action.letter, outcome, request, index)
+        case let action as SendLoggedMessage: try send(action.message, outcome, request, index)
         case let acknowledge as AcknowledgeInbox:
             let (name, numbers) = (acknowledge.inbox, acknowledge.numbers)
             let before = inboxes[name]?.count ?? 0
             inboxes[name]?.removeAll { numbers.contains($0.number) }
             let count = before - (inboxes[name]?.count ?? 0)
-            try demand(
-                outcome == .coordinated(.participant(.taken(count))),
+            try require(
+                outcome == .coordinated(.participant(.consumed(count))),
                 "entry \(index) takes \(numbers) from \(name): \(outcome); expected \(count)")
         default: break
         }
     }
 
     private func send(
-        _ letter: LoggedLetter, _ outcome: Outcome, _ request: RequestID, _ index: LogIndex
+        _ outgoing: OutgoingMessage, _ outcome: Outcome, _ request: RequestID, _ index: LogIndex
     ) throws(Violation) {
-        let isKnown = letter.to.map { $0.isNode || participants[$0.inbox] != nil }
+        let isKnown = outgoing.to.map { $0.isNode || participants[$0.inbox] != nil }
         guard isKnown.contains(true) else {
-            let refusal = ParticipantRefusal.notFound(letter.to[0].inbox)
-            return try demand(
-                outcome == .refused(.coordination(.participant(refusal))),
+            let rejection = ParticipantRejection.notFound(outgoing.to[0].inbox)
+            return try require(
+                outcome == .rejected(.coordination(.participant(rejection))),
                 "entry \(index) has no known recipient but resulted in \(outcome)")
         }
         guard case .coordinated(.participant(.sent(let deliveries))) = outcome,
-            deliveries.count == letter.to.count
-        else { throw violation("entry \(index) does not send \(letter): \(outcome)") }
-        for (place, recipient) in letter.to.enumerated() {
-            guard case .kept(let number) = deliveries[place] else {
-                try demand(
-                    !isKnown[place] && deliveries[place] == .unknown,
-                    "entry \(index) reports the wrong delivery for \(recipient): \(deliveries[place])")
+            deliveries.count == outgoing.to.count
+        else { throw violation("entry \(index) does not send \(outgoing): \(outcome)") }
+        for (position, recipient) in outgoing.to.enumerated() {
+            guard case .stored(let number) = deliveries[position] else {
+                try require(
+                    !isKnown[position] && deliveries[position] == .unknown,
+                    "entry \(index) reports the wrong delivery for \(recipient): \(deliveries[position])")
                 continue
             }
-            try demand(
-                isKnown[place], "entry \(index) stores a message for the unknown recipient \(recipient)")
-            try demand(
+            try require(
+                isKnown[position], "entry \(index) stores a message for the unknown recipient \(recipient)")
+            try require(
                 number > lastNumber, "entry \(index) issues message number \(number) after \(lastNumber)")
             lastNumber = number
             inboxes[recipient.inbox, default: []].append(
-                Kept(
-                    number: number, id: request, sender: letter.sender, channel: letter.channel,
-                    body: letter.body))
+                StoredMessage(
+                    number: number, id: request, sender: outgoing.sender, channel: outgoing.channel,
+                    body: outgoing.body))
         }
     }
 
     private func compare(_ found: InboxGhost, _ index: LogIndex) throws(Violation) {
         for name in CoordinationClient.inboxes {
             let messages = (found.messages[name] ?? []).map {
-                Kept(
+                StoredMessage(
                     number: $0.number, id: $0.id, sender: $0.sender, channel: $0.channel, body: $0.body,
                     timer: $0.timer)
             }
@@ -125,14 +125,14 @@ final class MessagesInOneOrder: CoordinationInvariant {
                 if expected.timer == 0 { expected.timer = message.timer }
                 return message == expected
             }
-            try demand(
+            try require(
                 isSame,
                 "after entry \(index) inbox \(name) holds \(messages.map(\.number)); expected "
                     + "\(expected.map(\.number))")
             inboxes[name] = messages
         }
         let names = found.participants.map(\.name)
-        try demand(
+        try require(
             Set(names) == Set(participants.keys),
             "after entry \(index) participants are \(names); expected \(participants.keys.sorted())")
     }

@@ -8,19 +8,19 @@ import Store
 /// leader's. The check uses only client responses and their times, not node state.
 final class PartitionsHaveOneWorker: Invariant {
     static let name = "I54"
-    static let promise =
+    static let summary =
         "A partition of a group has one worker at a time, provided that members stop on time."
-    let facts: FactKinds = [.invoked, .returned]
+    let eventKinds: SimulationEventKinds = [.invoked, .returned]
 
     /// A member's view of its own state.
     private struct Member {
         /// The last assignment that the member received.
         var generation: UInt64 = 0
-        var told: Set<Int> = []
+        var assigned: Set<Int> = []
         /// The partitions that the member is working on.
-        var works: Set<Int> = []
+        var active: Set<Int> = []
         /// When the member sent its last successful request, and its TTL.
-        var heard = Instant.zero
+        var lastRenewed = Instant.zero
         var timeToLive: Int64 = 0
         /// When the member sent its last acknowledgement, or nil if it never did.
         var acknowledged: Instant?
@@ -29,8 +29,8 @@ final class PartitionsHaveOneWorker: Invariant {
     private var members: [String: Member] = [:]
     private var revocationTime: Int64 = 0
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
         case .invoked(let operation):
             guard case .write(.coordinate(.act(let action)), _) = operation.action else { return }
             begin(action.value)
@@ -46,10 +46,10 @@ final class PartitionsHaveOneWorker: Invariant {
     /// A member stops working before it sends the request that says so.
     private func begin(_ action: any Action) {
         switch action {
-        case let put as PutGroup: revocationTime = put.revocationTime ?? revocationTime
+        case let put as PutGroup: revocationTime = put.revocationTimeout ?? revocationTime
         case let sync as SyncGroup:
             guard let member = members[sync.worker], member.generation == sync.generation else { return }
-            members[sync.worker]?.works = member.told
+            members[sync.worker]?.active = member.assigned
         case let leave as LeaveGroup: members[leave.worker] = nil
         default: break
         }
@@ -59,23 +59,23 @@ final class PartitionsHaveOneWorker: Invariant {
         _ action: any Action, _ outcome: Outcome, invoked: Instant, _ now: Instant
     ) throws(Violation) {
         let worker = (action as? JoinGroup)?.worker ?? (action as? SyncGroup)?.worker
-        if let worker, case .refused(.coordination(.group(.memberNotFound))) = outcome {
+        if let worker, case .rejected(.coordination(.group(.memberNotFound))) = outcome {
             members[worker] = nil
         }
-        switch (action, outcome.given(GroupOutcome.self)) {
-        case (let join as JoinGroup, .joined(let told, _, let isNew)?):
+        switch (action, outcome.output(GroupOutcome.self)) {
+        case (let join as JoinGroup, .joined(let reported, _, let isNew)?):
             var member = members[join.worker] ?? Member()
             // A new member has no partitions to release.
             if isNew { member.acknowledged = invoked }
-            if isNew || now > end(of: member) { member.works = [] }
-            member.generation = told.generation
-            member.told = Set(told.partitions.map(\.number))
-            member.works.formUnion(member.told)
-            (member.heard, member.timeToLive) = (invoked, join.timeToLive)
+            if isNew || now > end(of: member) { member.active = [] }
+            member.generation = reported.generation
+            member.assigned = Set(reported.partitions.map(\.number))
+            member.active.formUnion(member.assigned)
+            (member.lastRenewed, member.timeToLive) = (invoked, join.timeToLive)
             try work(join.worker, member, now)
         case (let sync as SyncGroup, .synced?):
             guard var member = members[sync.worker], member.generation == sync.generation else { return }
-            (member.heard, member.acknowledged) = (invoked, invoked)
+            (member.lastRenewed, member.acknowledged) = (invoked, invoked)
             try work(sync.worker, member, now)
         default: break
         }
@@ -85,21 +85,21 @@ final class PartitionsHaveOneWorker: Invariant {
     private func end(of member: Member) -> Instant {
         guard let acknowledged = member.acknowledged else { return .zero }
         return min(
-            member.heard + Lasting.least(of: member.timeToLive),
-            acknowledged + Lasting.least(of: revocationTime))
+            member.lastRenewed + TimedSpan.minimumDuration(of: member.timeToLive),
+            acknowledged + TimedSpan.minimumDuration(of: revocationTime))
     }
 
     /// Records that a member is working, and checks for overlap with the others.
     private func work(_ name: String, _ member: Member, _ now: Instant) throws(Violation) {
         members[name] = member
         guard now <= end(of: member) else { return }
-        for (other, its) in members.sorted(by: { $0.key < $1.key }) where other != name && now <= end(of: its)
-        {
-            let shared = member.works.intersection(its.works)
-            try demand(
+        for (other, otherMember) in members.sorted(by: { $0.key < $1.key })
+        where other != name && now <= end(of: otherMember) {
+            let shared = member.active.intersection(otherMember.active)
+            try require(
                 shared.isEmpty,
-                "\(name) works on \(member.works.sorted()) since generation \(member.generation), and "
-                    + "\(other) on \(its.works.sorted()) since \(its.generation)")
+                "\(name) works on \(member.active.sorted()) since generation \(member.generation), and "
+                    + "\(other) on \(otherMember.active.sorted()) since \(otherMember.generation)")
         }
     }
 }

@@ -8,35 +8,35 @@ import Store
 /// can revoke.
 final class HoldersStopInTime: Invariant {
     static let name = "I57"
-    static let promise =
+    static let summary =
         "Two clients never both believe that they lead or hold an exclusive lock, provided that they "
         + "stop when their TTL expires."
-    let facts: FactKinds = [.invoked, .returned]
+    let eventKinds: SimulationEventKinds = [.invoked, .returned]
 
     private struct Holder {
         var token: UInt64
-        var mode: SeatMode
+        var mode: LockMode
         var timeToLive: Int64
         var end: Instant
     }
 
-    private var holders: [SeatName: [Holder]] = [:]
-    private var broken: Set<SeatName> = []
+    private var holders: [LockID: [Holder]] = [:]
+    private var broken: Set<LockID> = []
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
         case .invoked(let operation):
             guard case .write(let write, _) = operation.action else { return }
             switch write.action {
-            case let release as ReleaseLock: holders[release.seat]?.removeAll { $0.token == release.token }
+            case let release as ReleaseLock: holders[release.lock]?.removeAll { $0.token == release.token }
             case let action as BreakLock:
-                holders[action.seat] = nil
-                broken.insert(action.seat)
+                holders[action.lock] = nil
+                broken.insert(action.lock)
             default: break
             }
         case .returned(let operation):
             guard case .write(.coordinate(.act(let action)), _) = operation.action,
-                case .written(.coordinated(.seat(let outcome)))? = operation.outcome,
+                case .written(.coordinated(.lock(let outcome)))? = operation.outcome,
                 let now = operation.returned
             else { return }
             try end(action.value, outcome, invoked: operation.invoked, now)
@@ -45,34 +45,34 @@ final class HoldersStopInTime: Invariant {
     }
 
     private func end(
-        _ action: any Action, _ outcome: SeatOutcome, invoked: Instant, _ now: Instant
+        _ action: any Action, _ outcome: LockOutcome, invoked: Instant, _ now: Instant
     ) throws(Violation) {
-        let seat: SeatName
+        let lock: LockID
         var holder: Holder
         switch (action, outcome) {
         case (let acquire as AcquireLock, .granted(let grant)):
             let request = acquire.request
-            guard request.lease == nil, request.seat.kind != .semaphore else { return }
-            seat = grant.seat
+            guard request.lease == nil, request.lock.kind != .semaphore else { return }
+            lock = grant.lock
             holder = Holder(
                 token: grant.token, mode: grant.mode, timeToLive: request.timeToLive, end: .zero)
         case (let renew as RenewLock, .renewed):
-            guard let known = holders[renew.seat]?.first(where: { $0.token == renew.token }) else { return }
-            (seat, holder) = (renew.seat, known)
+            guard let known = holders[renew.lock]?.first(where: { $0.token == renew.token }) else { return }
+            (lock, holder) = (renew.lock, known)
         default: return
         }
-        guard !broken.contains(seat) else { return }
-        holder.end = invoked + Lasting.least(of: holder.timeToLive)
+        guard !broken.contains(lock) else { return }
+        holder.end = invoked + TimedSpan.minimumDuration(of: holder.timeToLive)
         // Keep the other holders that still believe that they hold the lock.
-        var others = (holders[seat] ?? []).filter { $0.token != holder.token && now <= $0.end }
+        var others = (holders[lock] ?? []).filter { $0.token != holder.token && now <= $0.end }
         if now <= holder.end {
             for other in others where holder.mode == .write || other.mode == .write {
                 throw violation(
                     "at \(now.nanoseconds / 1_000_000) ms the clients with tokens \(holder.token) and "
-                        + "\(other.token) both believe that they hold \(seat)")
+                        + "\(other.token) both believe that they hold \(lock)")
             }
         }
         others.append(holder)
-        holders[seat] = others
+        holders[lock] = others
     }
 }

@@ -16,7 +16,7 @@ struct TaskModel {
         /// The dependencies that have not completed yet.
         var blockers: Set<TaskID> = []
         /// Whether the task's delay is still running.
-        var isHeldBack = false
+        var isDelayed = false
         /// The timer for the delay or the claim timeout, or zero until the store reports its number.
         var timer: UInt64 = 0
         /// The log time from which the task may be claimed.
@@ -38,7 +38,7 @@ struct TaskModel {
     var tasks: [Item] = []
     var workers: [String: Member] = [:]
 
-    func place(of id: TaskID) -> Int? { tasks.firstIndex { $0.id == id } }
+    func index(of id: TaskID) -> Int? { tasks.firstIndex { $0.id == id } }
 
     private func claims(of worker: String) -> [Int] {
         tasks.indices.filter {
@@ -53,8 +53,8 @@ struct TaskModel {
         if let dedupe = new.dedupe, let first = tasks.first(where: { $0.new.dedupe == dedupe }) {
             return .coordinated(.task(.added(first.id, first.state, isNew: false)))
         }
-        if let unknown = new.after.first(where: { place(of: $0) == nil }) {
-            return .refused(.coordination(.task(.unknownDependency(unknown))))
+        if let unknown = new.after.first(where: { index(of: $0) == nil }) {
+            return .rejected(.coordination(.task(.unknownDependency(unknown))))
         }
         let delay =
             switch new.start {
@@ -68,7 +68,7 @@ struct TaskModel {
         } else if !others.isEmpty || delay > 0 {
             task.state = .waiting
             task.blockers = Set(others.map(\.id))
-            task.isHeldBack = delay > 0
+            task.isDelayed = delay > 0
         }
         tasks.append(task)
         return .coordinated(.task(.added(id, task.state, isNew: true)))
@@ -77,9 +77,9 @@ struct TaskModel {
     /// Returns the indices of the tasks that this claim request should get, in order.
     func claimable(by name: String, kinds: [String], maximum: Int) -> [Int] {
         let worker = workers[name]
-        let room = min(maximum, worker.map { $0.capacity - claims(of: name).count } ?? maximum)
-        let suitable = tasks.indices.filter { place in
-            let task = tasks[place]
+        let available = min(maximum, worker.map { $0.capacity - claims(of: name).count } ?? maximum)
+        let suitable = tasks.indices.filter { position in
+            let task = tasks[position]
             return task.state == .ready && (kinds.isEmpty || kinds.contains(task.new.kind))
                 && task.new.labels.allSatisfy { worker?.labels.contains($0) ?? false }
         }
@@ -87,23 +87,23 @@ struct TaskModel {
             let (a, b) = (tasks[a], tasks[b])
             return (b.new.priority, a.due, a.id) < (a.new.priority, b.due, b.id)
         }
-        return Array(inOrder.prefix(max(0, room)))
+        return Array(inOrder.prefix(max(0, available)))
     }
 
-    mutating func claim(_ place: Int, token: UInt64, by worker: String, _ request: RequestID) {
-        tasks[place].state = .claimed
-        tasks[place].attempts += 1
-        tasks[place].token = token
-        tasks[place].worker = worker
-        tasks[place].isRegistered = workers[worker] != nil
-        tasks[place].request = request
+    mutating func claim(_ position: Int, token: UInt64, by worker: String, _ request: RequestID) {
+        tasks[position].state = .claimed
+        tasks[position].attempts += 1
+        tasks[position].token = token
+        tasks[position].worker = worker
+        tasks[position].isRegistered = workers[worker] != nil
+        tasks[position].request = request
     }
 
     /// Applies a command that only the holder of the current claim may send.
-    mutating func use(_ action: any ClaimedTaskAction, at time: WallTime) -> Outcome {
+    mutating func applyClaimCommand(_ action: any ClaimedTaskAction, at time: WallTime) -> Outcome {
         let (id, token) = (action.id, action.token)
-        guard let place = place(of: id) else { return .refused(.coordination(.task(.notFound(id)))) }
-        let task = tasks[place]
+        guard let position = index(of: id) else { return .rejected(.coordination(.task(.notFound(id)))) }
+        let task = tasks[position]
         if task.token == token {
             // A worker that missed the response may retry.
             if action is CompleteTask, task.state == .completed {
@@ -114,50 +114,51 @@ struct TaskModel {
             }
         }
         guard task.state == .claimed, task.token == token else {
-            return .refused(.coordination(.task(.notHolder(id, token: token))))
+            return .rejected(.coordination(.task(.notHolder(id, token: token))))
         }
         switch action {
         case is CompleteTask:
-            finish(place, .completed)
+            finish(position, .completed)
             return .coordinated(.task(.completed(id)))
         case let fail as FailTask:
             if fail.isFinal || task.attempts >= task.new.maximumAttempts {
-                finish(place, .failed, .reported)
+                finish(position, .failed, .reported)
                 return .coordinated(.task(.failed(id, retryAfter: nil)))
             }
             // The backoff starts at one second and doubles up to five minutes.
             let delay: Int64 = min(300_000, 1_000 << Int64(min(task.attempts - 1, 10)))
-            (tasks[place].state, tasks[place].isHeldBack) = (.waiting, true)
-            tasks[place].due = time.milliseconds + delay
+            (tasks[position].state, tasks[position].isDelayed) = (.waiting, true)
+            tasks[position].due = time.milliseconds + delay
             return .coordinated(.task(.failed(id, retryAfter: delay)))
         case is ReleaseTask:
-            undo(place)
+            undo(position)
             return .coordinated(.task(.released(id)))
         default:
             let deadline = WallTime(milliseconds: time.milliseconds + task.new.timeout)
-            return .coordinated(.task(.kept(id, deadline: deadline)))
+            return .coordinated(.task(.extended(id, deadline: deadline)))
         }
     }
 
     mutating func cancel(_ id: TaskID) -> Outcome {
-        guard let place = place(of: id) else { return .refused(.coordination(.task(.notFound(id)))) }
-        let state = tasks[place].state
+        guard let position = index(of: id) else { return .rejected(.coordination(.task(.notFound(id)))) }
+        let state = tasks[position].state
         if state == .completed || state == .failed {
-            return .refused(.coordination(.task(.finished(id, state))))
+            return .rejected(.coordination(.task(.finished(id, state))))
         }
-        if state != .cancelled { finish(place, .cancelled) }
+        if state != .cancelled { finish(position, .cancelled) }
         return .coordinated(.task(.cancelled(id)))
     }
 
     mutating func remove(worker name: String) -> Outcome {
-        guard workers[name] != nil else { return .refused(.coordination(.task(.workerNotFound(name)))) }
+        guard workers[name] != nil else { return .rejected(.coordination(.task(.workerNotFound(name)))) }
         return .coordinated(.task(.removed(name, claims: end(worker: name))))
     }
 
     /// Releases the claims of an abandoned request.
     mutating func abandon(_ request: RequestID) {
-        for place in tasks.indices where tasks[place].state == .claimed && tasks[place].request == request {
-            undo(place)
+        for position in tasks.indices
+        where tasks[position].state == .claimed && tasks[position].request == request {
+            undo(position)
         }
     }
 
@@ -166,13 +167,13 @@ struct TaskModel {
     /// Applies expired timers.
     mutating func fire(_ numbers: [UInt64]) {
         for number in numbers where number > 0 {
-            guard let place = tasks.firstIndex(where: { $0.timer == number }) else { continue }
-            tasks[place].timer = 0
-            if tasks[place].state == .claimed {
-                takeBack(place, .timedOut)
+            guard let position = tasks.firstIndex(where: { $0.timer == number }) else { continue }
+            tasks[position].timer = 0
+            if tasks[position].state == .claimed {
+                requeue(position, .timedOut)
             } else {
-                tasks[place].isHeldBack = false
-                tasks[place].letGo()
+                tasks[position].isDelayed = false
+                tasks[position].markReadyIfUnblocked()
             }
         }
     }
@@ -183,38 +184,38 @@ struct TaskModel {
     }
 
     @discardableResult private mutating func end(worker name: String) -> Int {
-        let places = claims(of: name)
+        let positions = claims(of: name)
         workers[name] = nil
-        for place in places { takeBack(place, .workerGone) }
-        return places.count
+        for position in positions { requeue(position, .workerGone) }
+        return positions.count
     }
 
     // MARK: Steps
 
-    private mutating func takeBack(_ place: Int, _ failure: TaskFailure) {
-        if tasks[place].attempts >= tasks[place].new.maximumAttempts {
-            finish(place, .failed, failure)
+    private mutating func requeue(_ position: Int, _ failure: TaskFailure) {
+        if tasks[position].attempts >= tasks[position].new.maximumAttempts {
+            finish(position, .failed, failure)
         } else {
-            (tasks[place].state, tasks[place].timer) = (.ready, 0)
+            (tasks[position].state, tasks[position].timer) = (.ready, 0)
         }
     }
 
-    private mutating func undo(_ place: Int) {
-        tasks[place].attempts -= 1
-        (tasks[place].state, tasks[place].timer) = (.ready, 0)
+    private mutating func undo(_ position: Int) {
+        tasks[position].attempts -= 1
+        (tasks[position].state, tasks[position].timer) = (.ready, 0)
     }
 
     /// Finishes a task and updates its dependents.
-    private mutating func finish(_ place: Int, _ state: TaskState, _ failure: TaskFailure? = nil) {
-        (tasks[place].state, tasks[place].failure, tasks[place].timer) = (state, failure, 0)
-        let id = tasks[place].id
+    private mutating func finish(_ position: Int, _ state: TaskState, _ failure: TaskFailure? = nil) {
+        (tasks[position].state, tasks[position].failure, tasks[position].timer) = (state, failure, 0)
+        let id = tasks[position].id
         for other in tasks.indices where tasks[other].blockers.contains(id) && tasks[other].state == .waiting
         {
             if state != .completed {
                 finish(other, .failed, .dependency(id))
             } else {
                 tasks[other].blockers.remove(id)
-                tasks[other].letGo()
+                tasks[other].markReadyIfUnblocked()
             }
         }
     }
@@ -222,7 +223,7 @@ struct TaskModel {
 
 extension TaskModel.Item {
     /// Marks the task ready if it has no remaining delay or dependencies.
-    fileprivate mutating func letGo() {
-        if state == .waiting, blockers.isEmpty, !isHeldBack { state = .ready }
+    fileprivate mutating func markReadyIfUnblocked() {
+        if state == .waiting, blockers.isEmpty, !isDelayed { state = .ready }
     }
 }

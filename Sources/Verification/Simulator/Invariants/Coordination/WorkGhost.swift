@@ -15,7 +15,7 @@ struct WorkGhost: Sendable {
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any TaskAction: break
-        case .coordinate(.timers(.fire)), .coordinate(.timers(.turnBack)), .coordinate(.abandon): break
+        case .coordinate(.timers(.fire)), .coordinate(.timers(.rewind)), .coordinate(.abandon): break
         default: return nil
         }
         tasks = keyspace.tasks(limit: .max).tasks

@@ -12,43 +12,45 @@ import WAL
 /// recovery code reads must contain everything reported as durable.
 final class NothingDurableIsLost: Invariant {
     static let name = "I44"
-    static let promise =
+    static let summary =
         "Everything reported as durable survives a crash; anything beyond it is a prefix of the writes "
         + "in flight."
-    let facts: FactKinds = [.started, .durable, .disk]
-    private var random: SeededGenerator
+    let eventKinds: SimulationEventKinds = [.started, .durable, .disk]
+    private var random: SeededRandom
     private var untilNext: UInt64
 
     /// The average number of syncs between checks.
     static let spacing: UInt64 = 256
 
     init(seed: UInt64 = 0) {
-        random = SeededGenerator(seed: seed ^ 0x44)
+        random = SeededRandom(seed: seed ^ 0x44)
         untilNext = random.next(below: Self.spacing)
     }
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .started(let place):
-            let node = chronicle.nodes[place]
-            guard !node.isInjured, !node.isForeign else { return }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .started(let index):
+            let node = observations.nodes[index]
+            guard !node.hasSilentDiskFault, !node.hasUnknownEntries else { return }
             try checkHardState(node, term: node.now.term, vote: node.now.vote)
-            try demand(
+            try require(
                 Self.explains(node.memory, node),
                 "\(node.name) starts with a log up to \(node.memory.last), but it was durable up to "
                     + "\(node.disk.log.last) with \(node.pending.count) persists in flight")
-        case .disk(let place, let turn):
+        case .disk(let index, let turn):
             // A power failure is most dangerous just after the log's prefix was removed.
-            guard turn.reports.contains(where: { if case .cut = $0 { true } else { false } }) else { return }
+            guard turn.reports.contains(where: { if case .compact = $0 { true } else { false } }) else {
+                return
+            }
             untilNext /= 4
-            if random.next(below: 8) == 0 { try tryPowerFailure(of: chronicle.nodes[place], chronicle) }
-        case .durable(let place):
+            if random.next(below: 8) == 0 { try tryPowerFailure(of: observations.nodes[index], observations) }
+        case .durable(let index):
             guard untilNext == 0 else {
                 untilNext -= 1
                 return
             }
             untilNext = random.next(below: 2 * Self.spacing)
-            try tryPowerFailure(of: chronicle.nodes[place], chronicle)
+            try tryPowerFailure(of: observations.nodes[index], observations)
         default: break
         }
     }
@@ -56,7 +58,7 @@ final class NothingDurableIsLost: Invariant {
     private func checkHardState(_ node: NodeGhost, term: Term, vote: NodeID?) throws(Violation) {
         let (durable, durableVote) = (node.disk.term, node.disk.vote)
         let isKept = term > durable || (term == durable && (durableVote == nil || vote == durableVote))
-        try demand(
+        try require(
             isKept,
             "\(node.name) is in term \(term) with a vote for \(vote?.description ?? "nobody"), but "
                 + "term \(durable) and a vote for \(durableVote?.description ?? "nobody") were durable")
@@ -84,8 +86,10 @@ final class NothingDurableIsLost: Invariant {
     }
 
     /// Reads the disk as a power failure at this moment would leave it.
-    private func tryPowerFailure(of node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
-        guard !node.isInjured, let machine = chronicle.source?.machine(of: node.index) else { return }
+    private func tryPowerFailure(of node: NodeGhost, _ observations: ClusterObservations) throws(Violation) {
+        guard !node.hasSilentDiskFault, let machine = observations.source?.machine(of: node.index) else {
+            return
+        }
         let fork = machine.disk.fork(using: &random)
         let reason: String
         do {

@@ -7,44 +7,44 @@ import Primitives
 /// durable, and the process must exit. Other files, such as checkpoints, can safely be rewritten.
 final class FailedSyncsAreFinal: Invariant {
     static let name = "I45"
-    static let promise =
+    static let summary =
         "After a log sync fails, the process reports nothing more as durable and exits."
-    let facts: FactKinds = [.started, .disk, .tick]
+    let eventKinds: SimulationEventKinds = [.started, .disk, .tick]
     /// For each node, the number of failed log syncs, and the incarnation and time of the last failure.
     private var seen: [Int: Int] = [:]
     private var failed: [Int: (life: Int, at: Instant)] = [:]
 
     /// The time within which the process must exit.
-    static let patience = Instant.Span.seconds(60)
+    static let timeout = Instant.TimeAmount.seconds(60)
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .started(let place):
-            seen[place] = Self.failures(place, chronicle)
-        case .disk(let place, let turn):
-            let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .started(let index):
+            seen[index] = Self.failures(index, observations)
+        case .disk(let index, let turn):
+            let node = observations.nodes[index]
             let isDurable = turn.reports.contains { if case .persisted = $0 { true } else { false } }
-            if let failure = failed[place], failure.life == node.life {
-                try demand(
+            if let failure = failed[index], failure.life == node.incarnation {
+                try require(
                     !isDurable,
                     "a sync of \(node.name)'s log failed, but it reports later writes as durable")
             }
-            let count = Self.failures(place, chronicle)
-            if count > seen[place] ?? 0 {
-                seen[place] = count
-                failed[place] = (node.life, chronicle.time)
+            let count = Self.failures(index, observations)
+            if count > seen[index] ?? 0 {
+                seen[index] = count
+                failed[index] = (node.incarnation, observations.time)
             }
         case .tick:
-            for (place, failure) in failed {
-                let node = chronicle.nodes[place]
-                guard node.isAlive, node.life == failure.life, !node.isPaused else {
-                    if node.life != failure.life || !node.isAlive { failed[place] = nil }
+            for (index, failure) in failed {
+                let node = observations.nodes[index]
+                guard node.isAlive, node.incarnation == failure.life, !node.isPaused else {
+                    if node.incarnation != failure.life || !node.isAlive { failed[index] = nil }
                     continue
                 }
-                try demand(
-                    chronicle.time - failure.at < Self.patience,
+                try require(
+                    observations.time - failure.at < Self.timeout,
                     """
-                    \(node.name) is still running \(Self.patience.milliseconds) ms after a sync of its log \
+                    \(node.name) is still running \(Self.timeout.milliseconds) ms after a sync of its log \
                     failed
                     """
                 )
@@ -53,7 +53,7 @@ final class FailedSyncsAreFinal: Invariant {
         }
     }
 
-    private static func failures(_ place: Int, _ chronicle: Chronicle) -> Int {
-        chronicle.source?.machine(of: place)?.disk.counters.failedLogSyncs ?? 0
+    private static func failures(_ index: Int, _ observations: ClusterObservations) -> Int {
+        observations.source?.machine(of: index)?.disk.counters.failedLogSyncs ?? 0
     }
 }

@@ -6,18 +6,18 @@ import Primitives
 /// commit index advances, before anything is applied.
 final class StateMachineSafety: Invariant {
     static let name = "I18"
-    static let promise = "All nodes commit the same entries in the same order."
-    let facts: FactKinds = [.committed, .started]
+    static let summary = "All nodes commit the same entries in the same order."
+    let eventKinds: SimulationEventKinds = [.committed, .started]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .committed(let place), .started(let place):
-            let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .committed(let index), .started(let index):
+            let node = observations.nodes[index]
             let commit = node.now.commit
             guard commit > node.memory.base.index || node.memory.base.index == commit else { return }
             let own = node.memory.mark(at: commit)
-            let ledger = chronicle.ledger.mark(at: commit)
-            try demand(
+            let ledger = observations.committedLog.mark(at: commit)
+            try require(
                 own == ledger,
                 "\(node.name) committed a log up to \(commit)@\(own?.term.description ?? "none") that "
                     + "differs from the committed log up to "

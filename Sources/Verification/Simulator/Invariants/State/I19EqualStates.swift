@@ -7,43 +7,43 @@ import Store
 /// digest at some.
 final class EqualStates: Invariant {
     static let name = "I19"
-    static let promise = "At the same index all replicas hold the same state, bit for bit."
-    let facts: FactKinds = [.applied, .started, .ended]
+    static let summary = "At the same index all replicas hold the same state, bit for bit."
+    let eventKinds: SimulationEventKinds = [.applied, .started, .ended]
     /// The number of records read for digests, and the budget for it, so that large stores are digested less
     /// often.
     private var spent = 0
     private var allowed = 100_000
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .applied(let place):
-            let node = chronicle.nodes[place]
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .applied(let index):
+            let node = observations.nodes[index]
             allowed += 4
-            try compareNumbers(node, chronicle)
+            try compareNumbers(node, observations)
             guard node.now.applied.rawValue % 16 == 0, spent < allowed else { return }
-            try compareDigests(node, chronicle)
-        case .started(let place):
-            try compareNumbers(chronicle.nodes[place], chronicle)
+            try compareDigests(node, observations)
+        case .started(let index):
+            try compareNumbers(observations.nodes[index], observations)
         case .ended:
-            for node in chronicle.nodes where node.isAlive { try compareDigests(node, chronicle) }
+            for node in observations.nodes where node.isAlive { try compareDigests(node, observations) }
         default: break
         }
     }
 
-    private func compareNumbers(_ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
-        let expected = chronicle.store.state(at: node.now.applied)
+    private func compareNumbers(_ node: NodeGhost, _ observations: ClusterObservations) throws(Violation) {
+        let expected = observations.store.state(at: node.now.applied)
         if expected == node.now.state { return }
         throw violation(
             "\(node.name) has applied \(node.now.applied) and holds \(node.now.state); expected "
                 + "\(expected.map { "\($0)" } ?? "nothing yet")")
     }
 
-    private func compareDigests(_ node: NodeGhost, _ chronicle: Chronicle) throws(Violation) {
-        guard !node.hasDiverged, let keyspace = chronicle.source?.keyspace(of: node.index) else { return }
+    private func compareDigests(_ node: NodeGhost, _ observations: ClusterObservations) throws(Violation) {
+        guard !node.hasDiverged, let keyspace = observations.source?.keyspace(of: node.index) else { return }
         spent += node.now.state.count + 2 * node.now.state.historyCount
-        guard let expected = chronicle.digest(at: node.now.applied) else { return }
+        guard let expected = observations.digest(at: node.now.applied) else { return }
         let digest = keyspace.digest
-        try demand(
+        try require(
             digest == expected,
             "\(node.name) has applied \(node.now.applied), but its records differ from the reference "
                 + "store: digest \(hexadecimal(digest, digits: 16)), expected "

@@ -5,14 +5,14 @@ import Primitives
 /// machine". I19 checks that the state matches the applied index, and I26 that it still does after a crash.
 final class AppliedIsCommitted: Invariant {
     static let name = "I20"
-    static let promise = "Nothing is applied before it is committed."
-    let facts: FactKinds = [.turned, .started]
+    static let summary = "Nothing is applied before it is committed."
+    let eventKinds: SimulationEventKinds = [.turnEnded, .started]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .turned(let place), .started(let place):
-            let node = chronicle.nodes[place]
-            try demand(
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .turnEnded(let index), .started(let index):
+            let node = observations.nodes[index]
+            try require(
                 node.now.applied <= node.now.commit && node.now.checkpoint <= node.now.applied,
                 "\(node.name) has applied \(node.now.applied), committed \(node.now.commit), checkpoint "
                     + "\(node.now.checkpoint)")

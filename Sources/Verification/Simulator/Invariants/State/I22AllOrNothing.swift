@@ -5,21 +5,21 @@ import Store
 /// A command is validated in full before it changes anything, and all its changes share one revision.
 final class AllOrNothing: Invariant {
     static let name = "I22"
-    static let promise = "A rejected command changes nothing; all changes of one command carry its revision."
-    let facts: FactKinds = [.grown]
+    static let summary = "A rejected command changes nothing; all changes of one command carry its revision."
+    let eventKinds: SimulationEventKinds = [.firstCommitted]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .grown(_, let from, let upTo) = fact else { return }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .firstCommitted(_, let from, let upTo) = event else { return }
         var index = from
         while index <= upTo {
-            if let applied = chronicle.store.applied(at: index), let outcome = applied.outcome,
-                let before = chronicle.store.state(at: index.previous)
+            if let applied = observations.store.applied(at: index), let outcome = applied.outcome,
+                let before = observations.store.state(at: index.previous)
             {
                 try check(outcome, before, applied.state, index)
             }
             index = index.next
         }
-        try checkLast(upTo, chronicle)
+        try checkLast(upTo, observations)
     }
 
     func check(
@@ -28,7 +28,7 @@ final class AllOrNothing: Invariant {
         let grows = after.count - before.count
         let isFitting =
             switch outcome {
-            case .refused: grows == 0 && after.logicalBytes == before.logicalBytes
+            case .rejected: grows == 0 && after.logicalBytes == before.logicalBytes
             case .compacted: grows == 0 && after.logicalBytes == before.logicalBytes
             case .put(let put): grows == (put.created ? 1 : 0)
             case .incremented(_, _, let version): grows == (version == 1 ? 1 : 0)
@@ -39,7 +39,7 @@ final class AllOrNothing: Invariant {
             case .coordinated: grows <= 0
             case .replayed: grows == 0
             }
-        try demand(isFitting, "entry \(index), \(outcome), changes the state from \(before) to \(after)")
+        try require(isFitting, "entry \(index), \(outcome), changes the state from \(before) to \(after)")
     }
 
     /// Returns the net change in the number of keys from these transaction results.
@@ -56,14 +56,14 @@ final class AllOrNothing: Invariant {
     }
 
     /// Checks the revisions written by the last entry, which the store still shows.
-    private func checkLast(_ index: LogIndex, _ chronicle: Chronicle) throws(Violation) {
-        guard case .batch(let results, let revision)? = chronicle.store.applied(at: index)?.outcome,
-            let entry = chronicle.committed(index), let command = try? Command(decoding: entry.payload),
+    private func checkLast(_ index: LogIndex, _ observations: ClusterObservations) throws(Violation) {
+        guard case .batch(let results, let revision)? = observations.store.applied(at: index)?.outcome,
+            let entry = observations.committed(index), let command = try? Command(decoding: entry.payload),
             case .batch(let puts, _) = command.operation
         else { return }
         for (put, result) in zip(puts, results) where result == .put(revision) {
-            let written = try? chronicle.store.keyspace.get(put.key).get()?.modRevision
-            try demand(
+            let written = try? observations.store.keyspace.get(put.key).get()?.modRevision
+            try require(
                 written == revision,
                 "entry \(index) writes \(puts.count) keys at revision \(revision), but one of them has "
                     + "revision \(written?.description ?? "none")")

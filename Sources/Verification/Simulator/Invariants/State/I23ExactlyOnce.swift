@@ -5,15 +5,15 @@ import Primitives
 /// duplicated on its way to a leader.
 final class ExactlyOnce: Invariant {
     static let name = "I23"
-    static let promise = "No request is committed twice."
-    let facts: FactKinds = [.grown]
+    static let summary = "No request is committed twice."
+    let eventKinds: SimulationEventKinds = [.firstCommitted]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .grown(_, let from, let upTo) = fact else { return }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .firstCommitted(_, let from, let upTo) = event else { return }
         var index = from
         while index <= upTo {
-            if let request = chronicle.store.applied(at: index)?.request, request != .none,
-                let first = chronicle.requests[request], first != index
+            if let request = observations.store.applied(at: index)?.request, request != .none,
+                let first = observations.requests[request], first != index
             {
                 throw violation("request \(request) is committed at \(first) and at \(index)")
             }

@@ -7,21 +7,21 @@ import Store
 /// processes tests independence from them.
 final class ApplyingIsDeterministic: Invariant {
     static let name = "I24"
-    static let promise = "Applying an entry to the same state twice gives the same result."
-    let facts: FactKinds = [.grown]
+    static let summary = "Applying an entry to the same state twice gives the same result."
+    let eventKinds: SimulationEventKinds = [.firstCommitted]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        guard case .grown(_, let from, let upTo) = fact else { return }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .firstCommitted(_, let from, let upTo) = event else { return }
         let index = LogIndex(upTo.rawValue / 64 * 64)
-        guard index >= from, index > .zero, var copy = chronicle.keyspace(at: index.previous),
-            let entry = chronicle.committed(index), let first = chronicle.store.applied(at: index)
+        guard index >= from, index > .zero, var copy = observations.keyspace(at: index.previous),
+            let entry = observations.committed(index), let first = observations.store.applied(at: index)
         else { return }
         let outcome = StoreGhost.apply(entry, at: index, to: &copy)
-        try demand(
+        try require(
             outcome == first.outcome && Fingerprint(copy) == first.state,
             "entry \(index) produced \(first.outcome.map { "\($0)" } ?? "nothing") first and "
                 + "\(outcome.map { "\($0)" } ?? "nothing") when applied again")
-        guard let digest = chronicle.digest(at: index) else { return }
-        try demand(copy.digest == digest, "entry \(index) produces different records when applied again")
+        guard let digest = observations.digest(at: index) else { return }
+        try require(copy.digest == digest, "entry \(index) produces different records when applied again")
     }
 }

@@ -8,56 +8,60 @@ import Store
 /// the leader, and after a restart.
 final class SnapshotsAreReplays: Invariant {
     static let name = "I26"
-    static let promise =
+    static let summary =
         "Checkpoints, received snapshots and the state after a restart equal a replay of the committed "
         + "entries up to their index."
-    let facts: FactKinds = [.asks, .checkpoints, .started]
+    let eventKinds: SimulationEventKinds = [.effect, .checkpoints, .started]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .asks(let place, .checkpoint(.write(let keyspace, let reference))):
-            guard !chronicle.nodes[place].hasDiverged else { return }
-            try check(keyspace, reference, "the checkpoint of \(chronicle.nodes[place].name)", chronicle)
-        case .checkpoints(let place, let turn):
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .effect(let index, .checkpoint(.write(let keyspace, let reference))):
+            guard !observations.nodes[index].hasDiverged else { return }
+            try check(
+                keyspace, reference, "the checkpoint of \(observations.nodes[index].name)", observations)
+        case .checkpoints(let index, let turn):
             for case .snapshotLoaded(let keyspace, let reference) in turn.reports {
                 try check(
-                    keyspace, reference, "the snapshot that \(chronicle.nodes[place].name) received",
-                    chronicle)
+                    keyspace, reference, "the snapshot that \(observations.nodes[index].name) received",
+                    observations)
             }
-        case .started(let place):
-            let node = chronicle.nodes[place]
-            guard let keyspace = chronicle.source?.keyspace(of: place) else { return }
-            try check(keyspace, "the state that \(node.name) starts with", chronicle)
+        case .started(let index):
+            let node = observations.nodes[index]
+            guard let keyspace = observations.source?.keyspace(of: index) else { return }
+            try check(keyspace, "the state that \(node.name) starts with", observations)
         default: break
         }
     }
 
     private func check(
-        _ keyspace: Keyspace, _ reference: SnapshotReference, _ what: String, _ chronicle: Chronicle
+        _ keyspace: Keyspace, _ reference: SnapshotReference, _ what: String,
+        _ observations: ClusterObservations
     ) throws(Violation) {
         let position = reference.position
-        try demand(
+        try require(
             position.index == keyspace.appliedIndex && position.term == keyspace.appliedTerm
-                && chronicle.ledger.term(at: position.index) == position.term,
+                && observations.committedLog.term(at: position.index) == position.term,
             "\(what) is labeled \(position) and holds "
                 + "\(keyspace.appliedIndex)@\(keyspace.appliedTerm); the committed term there is "
-                + "\(chronicle.ledger.term(at: position.index)?.description ?? "nothing")")
-        if let members = chronicle.members(at: position.index) {
-            try demand(
+                + "\(observations.committedLog.term(at: position.index)?.description ?? "nothing")")
+        if let members = observations.members(at: position.index) {
+            try require(
                 members == reference.configuration,
                 "\(what) at \(position) has \(reference.configuration), but the log has \(members)")
         }
-        try check(keyspace, what, chronicle)
+        try check(keyspace, what, observations)
     }
 
-    private func check(_ keyspace: Keyspace, _ what: String, _ chronicle: Chronicle) throws(Violation) {
+    private func check(_ keyspace: Keyspace, _ what: String, _ observations: ClusterObservations)
+        throws(Violation)
+    {
         let index = keyspace.appliedIndex
-        let (state, expected) = (Fingerprint(keyspace), chronicle.store.state(at: index))
-        try demand(
+        let (state, expected) = (Fingerprint(keyspace), observations.store.state(at: index))
+        try require(
             state == expected,
             "\(what) at \(index) holds \(state); expected \(expected.map { "\($0)" } ?? "nothing")")
-        guard let digest = chronicle.digest(at: index) else { return }
-        try demand(
+        guard let digest = observations.digest(at: index) else { return }
+        try require(
             keyspace.digest == digest, "\(what) at \(index) has records that differ from the reference store")
     }
 }

@@ -7,23 +7,23 @@ import Primitives
 /// or the new state.
 final class InstallsOnlyAdvance: Invariant {
     static let name = "I27"
-    static let promise =
+    static let summary =
         "Installing a snapshot never moves a node backwards, and brings it at least to the snapshot's index."
-    let facts: FactKinds = [.event, .turned]
+    let eventKinds: SimulationEventKinds = [.event, .turnEnded]
     private var installing: (node: Int, index: LogIndex)?
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .event(let place, .checkpoint(.snapshotLoaded(_, let reference))):
-            installing = (place, max(reference.position.index, installing?.index ?? .zero))
-        case .turned(let place):
-            guard let (node, index) = installing, node == place else { return }
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .event(let position, .checkpoint(.snapshotLoaded(_, let reference))):
+            installing = (position, max(reference.position.index, installing?.index ?? .zero))
+        case .turnEnded(let position):
+            guard let (node, index) = installing, node == position else { return }
             installing = nil
-            let (old, new) = (chronicle.nodes[place].before, chronicle.nodes[place].now)
-            try demand(
+            let (old, new) = (observations.nodes[position].before, observations.nodes[position].now)
+            try require(
                 new.applied >= max(index, old.applied) && new.commit >= max(index, old.commit)
                     && new.term >= old.term && new.checkpoint >= index,
-                "\(chronicle.nodes[place].name) installs a snapshot of \(index): from \(old) to \(new)"
+                "\(observations.nodes[position].name) installs a snapshot of \(index): from \(old) to \(new)"
             )
         default: break
         }

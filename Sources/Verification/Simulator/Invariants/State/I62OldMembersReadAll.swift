@@ -4,17 +4,17 @@ import Primitives
 /// only such entry that a replica proposes by itself is a time rewind.
 final class OldMembersReadAll: Invariant {
     static let name = "I62"
-    static let promise = "Nothing is committed that a member can't read."
-    let facts: FactKinds = [.fault, .grown]
+    static let summary = "Nothing is committed that a member can't read."
+    let eventKinds: SimulationEventKinds = [.fault, .firstCommitted]
     private var hasOldMember = false
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
         case .fault(.oldRelease, _): hasOldMember = true
-        case .grown(_, var index, let last) where hasOldMember:
+        case .firstCommitted(_, var index, let last) where hasOldMember:
             while index <= last {
-                try demand(
-                    chronicle.store.applied(at: index)?.coordination?.turnsBack != true,
+                try require(
+                    observations.store.applied(at: index)?.coordination?.rewindsTime != true,
                     "entry \(index) rewinds the log's time, which the first release can't read")
                 index = index.next
             }

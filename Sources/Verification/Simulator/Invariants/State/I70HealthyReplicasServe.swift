@@ -7,27 +7,28 @@ import Replication
 /// checks that it detects a real divergence in time.
 final class HealthyReplicasServe: Invariant {
     static let name = "I70"
-    static let promise =
+    static let summary =
         """
         Healthy replicas have equal digests and are never taken out of service; a replica that is out of \
         service does not lead.
         """
-    let facts: FactKinds = [.asks, .turned]
+    let eventKinds: SimulationEventKinds = [.effect, .turnEnded]
 
-    func take(_ fact: Fact, _ chronicle: Chronicle) throws(Violation) {
-        switch fact {
-        case .asks(_, .consistency(.compared(let comparison))):
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .effect(_, .consistency(.compared(let comparison))):
             let healthy = comparison.reports.filter { report in
-                !chronicle.nodes.contains { $0.id == report.node && $0.hasDiverged }
+                !observations.nodes.contains { $0.id == report.node && $0.hasDiverged }
             }
-            try demand(
+            try require(
                 Set(healthy.compactMap(\.digest)).count <= 1,
                 "healthy replicas differ at \(comparison.round.index): \(healthy.map(\.status))")
-        case .turned(let position):
-            let node = chronicle.nodes[position]
+        case .turnEnded(let position):
+            let node = observations.nodes[position]
             guard node.now.hasLeftService else { return }
-            try demand(node.hasDiverged, "\(node.name) is healthy but was taken out of service")
-            try demand(node.now.role == .follower, "\(node.name) is out of service but is a \(node.now.role)")
+            try require(node.hasDiverged, "\(node.name) is healthy but was taken out of service")
+            try require(
+                node.now.role == .follower, "\(node.name) is out of service but is a \(node.now.role)")
         default: break
         }
     }

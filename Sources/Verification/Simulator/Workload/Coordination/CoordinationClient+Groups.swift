@@ -4,11 +4,11 @@
 import Store
 
 /// A client's view of its own group membership.
-struct Membership: Sendable {
+struct GroupMembership: Sendable {
     /// The last generation received; nil if the client believes that it is not a member.
     var generation: UInt64?
     /// The number of member names used so far. A name with a leave request possibly in flight is not reused.
-    var names = 1
+    var nameCount = 1
 }
 
 extension CoordinationClient {
@@ -20,9 +20,9 @@ extension CoordinationClient {
 
     /// Returns a random group action.
     mutating func groupAction() -> any Action {
-        guard work.membership.generation != nil else { return random.chance(250_000) ? configure() : join() }
+        guard work.membership.generation != nil else { return random.happens(250_000) ? configure() : join() }
         switch random.below(20) {
-        case 0...15: return keepUp()
+        case 0...15: return syncOrRejoin()
         case 16: return configure()
         default:
             work.membership.generation = nil
@@ -31,15 +31,15 @@ extension CoordinationClient {
     }
 
     /// Acknowledges the last generation, or requests the current assignment. Both act as a heartbeat.
-    private mutating func keepUp() -> any Action {
-        guard let generation = work.membership.generation, random.coin() else { return join() }
+    private mutating func syncOrRejoin() -> any Action {
+        guard let generation = work.membership.generation, random.coinFlip() else { return join() }
         return SyncGroup { ($0.group, $0.worker, $0.generation) = (Self.group, memberName, generation) }
     }
 
     private mutating func configure() -> PutGroup {
         var put = PutGroup { ($0.group, $0.partitions) = (Self.group, Self.partitions) }
         put.strategy = random.pick(GroupStrategy.allCases)
-        put.revocationTime = Self.revocationTime
+        put.revocationTimeout = Self.revocationTime
         return put
     }
 
@@ -47,33 +47,33 @@ extension CoordinationClient {
         JoinGroup { ($0.group, $0.worker, $0.timeToLive) = (Self.group, memberName, longestSpan) }
     }
 
-    private var memberName: String { "c\(client).\(work.membership.names)" }
+    private var memberName: String { "c\(client).\(work.membership.nameCount)" }
 
     /// Records the outcome of a group action.
-    mutating func learn(_ outcome: GroupOutcome) {
+    mutating func record(_ outcome: GroupOutcome) {
         switch outcome {
         case .joined(let assignment, _, _):
             work.membership.generation = assignment.generation
-            if random.chance(800_000) { follow(with: keepUp()) }
-        case .synced: if random.chance(600_000) { follow(with: keepUp()) }
-        case .configured: if random.chance(700_000) { follow(with: join()) }
+            if random.happens(800_000) { follow(with: syncOrRejoin()) }
+        case .synced: if random.happens(600_000) { follow(with: syncOrRejoin()) }
+        case .configured: if random.happens(700_000) { follow(with: join()) }
         case .left, .deleted: break
         }
     }
 
     /// Records the rejection of a group action.
-    mutating func learn(_ refusal: GroupRefusal) {
-        switch refusal {
+    mutating func record(_ rejection: GroupRejection) {
+        switch rejection {
         case .notFound: follow(with: configure())
         case .memberNotFound: work.membership.generation = nil
-        case .otherGeneration: follow(with: join())
+        case .generationMismatch: follow(with: join())
         case .hasMembers, .tooManyMembers, .fenced: break
         }
     }
 
     /// Switches to a new member name after a leave request with an unknown outcome, which may still take
     /// effect.
-    mutating func loseName() { work.membership.names += 1 }
+    mutating func switchMemberName() { work.membership.nameCount += 1 }
 
-    private mutating func follow(with action: any Action) { followUp = .say(.act(action)) }
+    private mutating func follow(with action: any Action) { followUp = .send(.act(action)) }
 }

@@ -3,7 +3,7 @@
 import Store
 
 /// A part of a job that a client has claimed.
-struct HeldPart: Sendable {
+struct PartClaimRecord: Sendable {
     var job: JobID
     var part: UInt32
     var token: UInt64
@@ -12,24 +12,24 @@ struct HeldPart: Sendable {
 extension CoordinationClient {
     /// Returns a random job command.
     mutating func jobAction() -> any JobAction {
-        if !work.parts.isEmpty, random.chance(550_000) { return workOnPart() }
-        guard let job = work.job, !random.chance(80_000) else { return BeginJob(newJob()) }
-        return random.chance(30_000) ? CancelJob(job) : ClaimPart(job, worker: "w\(client)")
+        if !work.parts.isEmpty, random.happens(550_000) { return workOnPart() }
+        guard let job = work.job, !random.happens(80_000) else { return BeginJob(newJob()) }
+        return random.happens(30_000) ? CancelJob(job) : ClaimPart(job, worker: "w\(client)")
     }
 
     /// Continues with the last claimed part, or with an older one whose claim may have expired.
     mutating func workOnPart() -> any JobAction {
         guard let last = work.parts.last else { return BeginJob(newJob()) }
-        let held = random.chance(200_000) ? random.pick(work.parts) : last
+        let held = random.happens(200_000) ? random.pick(work.parts) : last
         let (job, part, token) = (held.job, held.part, held.token)
         let choice = random.below(20)
         if choice < 4 { return HeartbeatPart(job, part: part, token: token) }
-        if !random.chance(200_000) { work.parts.removeAll { $0.token == token } }
+        if !random.happens(200_000) { work.parts.removeAll { $0.token == token } }
         switch choice {
         case 4...15:
-            return CompletePart(job, part: part, token: token, .other, Array(name().utf8))
+            return CompletePart(job, part: part, token: token, .other, Array(uniqueName().utf8))
         case 16...17:
-            return FailPart(job, part: part, token: token, reason: [], isFinal: random.chance(100_000))
+            return FailPart(job, part: part, token: token, reason: [], isFinal: random.happens(100_000))
         default: return ReleasePart(job, part: part, token: token)
         }
     }
@@ -37,10 +37,10 @@ extension CoordinationClient {
     private mutating func newJob() -> NewJob {
         let count = random.number(in: 1...5)
         var job = NewJob(.list((0..<count).map { [UInt8($0)] }))
-        if random.coin(), let range = SplitRange(from: -3, to: Int64(count) * 2 - 3, size: 2) {
+        if random.coinFlip(), let range = SplitRange(from: -3, to: Int64(count) * 2 - 3, size: 2) {
             job.parts = .range(range)
         }
-        if random.chance(250_000) { job.quorum = UInt32(random.number(in: 1...count)) }
+        if random.happens(250_000) { job.quorum = UInt32(random.number(in: 1...count)) }
         job.timeout = longSpan()
         job.backupAfter = span()
         job.maximumAttempts = UInt32(random.number(in: 1...3))
@@ -48,14 +48,14 @@ extension CoordinationClient {
     }
 
     /// Records the outcome of a job command.
-    mutating func learn(_ outcome: JobOutcome) {
+    mutating func record(_ outcome: JobOutcome) {
         switch outcome {
-        case .begun(let job, _):
+        case .started(let job, _):
             work.job = job
-            if random.coin() { followUp = .say(.act(ClaimPart(job, worker: "w\(client)"))) }
+            if random.coinFlip() { followUp = .send(.act(ClaimPart(job, worker: "w\(client)"))) }
         case .claimed(let part?):
-            Self.note(HeldPart(job: part.job, part: part.part, token: part.token), in: &work.parts)
-            if random.chance(600_000) { followUp = .workOnPart }
+            Self.remember(PartClaimRecord(job: part.job, part: part.part, token: part.token), in: &work.parts)
+            if random.happens(600_000) { followUp = .workOnPart }
         default: break
         }
     }

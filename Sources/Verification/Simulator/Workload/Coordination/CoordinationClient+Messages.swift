@@ -10,11 +10,11 @@ extension CoordinationClient {
     private static let node = "n1"
 
     /// Returns a random command for participants and their messages.
-    mutating func participate() -> any ParticipantAction {
+    mutating func participantCommand() -> any ParticipantAction {
         switch random.below(20) {
         case 0...5:
             return RegisterParticipant(
-                name: inbox(), home: Self.node, moves: random.coin(), timeToLive: longSpan())
+                name: inbox(), home: Self.node, moves: random.coinFlip(), timeToLive: longSpan())
         case 6: return RemoveParticipant(name: inbox())
         case 7...14: return send()
         default: return take() ?? send()
@@ -22,32 +22,33 @@ extension CoordinationClient {
     }
 
     private mutating func inbox() -> String {
-        random.chance(800_000) ? Self.participants[client % 3] : random.pick(Self.participants)
+        random.happens(800_000) ? Self.participants[client % 3] : random.pick(Self.participants)
     }
 
     /// Returns a message for one or two inboxes.
     private mutating func send() -> any ParticipantAction {
         let names = Set([random.pick(Self.inboxes), random.pick(Self.inboxes)]).sorted()
         return SendLoggedMessage(
-            LoggedLetter(
+            OutgoingMessage(
                 to: names.map { .init(inbox: $0, isNode: $0 == Self.node) }, sender: "c\(client)",
                 channel: "",
-                body: Array(name().utf8), timeToLive: longSpan()))
+                body: Array(uniqueName().utf8), timeToLive: longSpan()))
     }
 
     /// Removes one or all of the messages that the client has seen, and sometimes repeats the removal.
     mutating func take() -> (any ParticipantAction)? {
         guard let seen = work.seen else { return nil }
-        if !random.chance(250_000) { work.seen = nil }
-        return AcknowledgeInbox(inbox: seen.inbox, random.coin() ? seen.numbers : [random.pick(seen.numbers)])
+        if !random.happens(250_000) { work.seen = nil }
+        return AcknowledgeInbox(
+            inbox: seen.inbox, random.coinFlip() ? seen.numbers : [random.pick(seen.numbers)])
     }
 
     /// Reads an inbox from a node's state, which may be stale.
     mutating func read(_ keyspace: borrowing Keyspace) {
-        let name = random.chance(200_000) ? Self.node : inbox()
+        let name = random.happens(200_000) ? Self.node : inbox()
         let numbers = keyspace.loggedMessages(in: name, limit: 4) { _ in true }.map(\.number)
         guard !numbers.isEmpty else { return }
         work.seen = (name, numbers)
-        if random.chance(600_000) { followUp = .take }
+        if random.happens(600_000) { followUp = .take }
     }
 }

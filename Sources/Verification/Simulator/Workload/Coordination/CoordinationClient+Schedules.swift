@@ -9,14 +9,14 @@ extension CoordinationClient {
 
     /// Returns a random schedule command.
     mutating func schedule() -> any TaskAction {
-        let name = random.chance(700_000) ? "every-minute" : "every-two"
+        let name = random.happens(700_000) ? "every-minute" : "every-two"
         guard let minutes = Self.schedules[name], let times = try? Cron("*/\(minutes) * * * *"),
-            !random.chance(100_000)
+            !random.happens(100_000)
         else { return DeleteSchedule(name) }
         // Only workers that accept any kind claim this one, so the task may still be pending when the next is
         // due.
         var task = NewTask(kind: "scheduled", payload: Array(name.utf8))
         task.timeout = span()
-        return PutSchedule(name, SchedulePlan(times, task, skipsOverlap: random.coin()))
+        return PutSchedule(name, SchedulePlan(times, task, skipsOverlap: random.coinFlip()))
     }
 }

@@ -4,7 +4,7 @@ import Primitives
 import Store
 
 /// A client's knowledge of tasks, jobs, messages and its group. Lists have the newest element last.
-struct WorkMemory: Sendable {
+struct WorkState: Sendable {
     /// The tasks that the client knows of.
     var tasks: [TaskID] = []
     /// The client's claims, including old ones, which it also uses.
@@ -14,87 +14,87 @@ struct WorkMemory: Sendable {
     /// A job that the client believes to be running.
     var job: JobID?
     /// The job parts that the client has claimed, including old ones, which it also uses.
-    var parts: [HeldPart] = []
-    var membership = Membership()
+    var parts: [PartClaimRecord] = []
+    var membership = GroupMembership()
 }
 
 extension CoordinationClient {
     /// Returns a random task command.
     mutating func task() -> any TaskAction {
-        if !work.claims.isEmpty, random.chance(350_000) { return goOn() }
+        if !work.claims.isEmpty, random.happens(350_000) { return continueTask() }
         switch random.below(20) {
         case 0...6: return AddTask(newTask())
         case 7...13: return claimTasks()
         case 14...17:
             return RegisterWorker(
                 worker: worker(), timeToLive: longSpan(),
-                capacity: random.coin() ? 1 : random.number(in: 2...3),
-                labels: random.coin() ? ["big"] : [])
+                capacity: random.coinFlip() ? 1 : random.number(in: 2...3),
+                labels: random.coinFlip() ? ["big"] : [])
         case 18: return RemoveWorker(worker: worker())
         default: return work.tasks.isEmpty ? AddTask(newTask()) : CancelTask(random.pick(work.tasks))
         }
     }
 
     /// Continues with the last claimed task, or with an older one whose claim may have expired.
-    mutating func goOn() -> any TaskAction {
+    mutating func continueTask() -> any TaskAction {
         guard let last = work.claims.last else { return claimTasks() }
-        let (task, token) = random.chance(250_000) ? random.pick(work.claims) : last
-        let place = random.below(20)
-        if place < 6 {
+        let (task, token) = random.happens(250_000) ? random.pick(work.claims) : last
+        let choice = random.below(20)
+        if choice < 6 {
             // Return to this task soon.
-            followUp = .goOn
-            return place == 0
-                ? ReportTaskProgress(task, token: token, Array(name().utf8))
+            followUp = .continueTask
+            return choice == 0
+                ? ReportTaskProgress(task, token: token, Array(uniqueName().utf8))
                 : HeartbeatTask(task, token: token)
         }
-        if !random.chance(200_000) { work.claims.removeAll { $0.token == token } }
-        switch place {
-        case 6...14: return CompleteTask(task, token: token, result: Array(name().utf8))
-        case 15...16: return FailTask(task, token: token, reason: [], isFinal: random.chance(200_000))
+        if !random.happens(200_000) { work.claims.removeAll { $0.token == token } }
+        switch choice {
+        case 6...14: return CompleteTask(task, token: token, result: Array(uniqueName().utf8))
+        case 15...16: return FailTask(task, token: token, reason: [], isFinal: random.happens(200_000))
         case 17...18: return ReleaseTask(task, token: token)
         default: return CancelTask(task)
         }
     }
 
     mutating func newTask() -> NewTask {
-        var task = NewTask(kind: random.chance(700_000) ? "a" : "b", payload: Array(name().utf8))
-        if random.chance(200_000) { task.labels = ["big"] }
-        if random.chance(200_000) { task.priority = 1 }
-        if random.chance(150_000) { task.start = .after(span()) }
-        if random.chance(300_000), !work.tasks.isEmpty {
+        var task = NewTask(kind: random.happens(700_000) ? "a" : "b", payload: Array(uniqueName().utf8))
+        if random.happens(200_000) { task.labels = ["big"] }
+        if random.happens(200_000) { task.priority = 1 }
+        if random.happens(150_000) { task.start = .after(span()) }
+        if random.happens(300_000), !work.tasks.isEmpty {
             // The two newest tasks are probably both unfinished.
             let others =
-                random.coin()
+                random.coinFlip()
                 ? Array(work.tasks.suffix(2)) : [random.pick(work.tasks), random.pick(work.tasks)]
             task.after = Set(others).sorted()
         }
-        if random.chance(150_000) { task.dedupe = "t\(random.below(6))" }
+        if random.happens(150_000) { task.dedupe = "t\(random.below(6))" }
         task.maximumAttempts = UInt32(random.number(in: 1...3))
         task.timeout = span()
         return task
     }
 
     mutating func claimTasks() -> any TaskAction {
-        ClaimTasks(worker: worker(), kinds: random.coin() ? [] : ["a"], maximum: random.number(in: 1...2))
+        ClaimTasks(worker: worker(), kinds: random.coinFlip() ? [] : ["a"], maximum: random.number(in: 1...2))
     }
 
     private mutating func worker() -> String {
-        random.chance(800_000) ? "w\(client)" : "w\(random.below(3))"
+        random.happens(800_000) ? "w\(client)" : "w\(random.below(3))"
     }
 
     /// Records the outcome of a task command.
-    mutating func learn(_ outcome: TaskOutcome) {
+    mutating func record(_ outcome: TaskOutcome) {
         switch outcome {
         case .added(let id, _, _):
-            Self.note(id, in: &work.tasks)
-            if random.chance(250_000) { followUp = .say(.act(AddTask(newTask()))) }
+            Self.remember(id, in: &work.tasks)
+            if random.happens(250_000) { followUp = .send(.act(AddTask(newTask()))) }
         case .claimed(let tasks):
-            for task in tasks { Self.note((task.id, task.token), in: &work.claims) }
-            guard !tasks.isEmpty, random.chance(800_000) else { return }
+            for task in tasks { Self.remember((task.id, task.token), in: &work.claims) }
+            guard !tasks.isEmpty, random.happens(800_000) else { return }
             // Sometimes claim more tasks before working on any.
-            followUp = random.chance(250_000) ? .say(.act(claimTasks())) : .goOn
+            followUp = random.happens(250_000) ? .send(.act(claimTasks())) : .continueTask
         case .registered:
-            if random.chance(700_000) { followUp = .say(.act(claimTasks())) }
+            if random.happens(700_000) { followUp = .send(.act(claimTasks())) }
         default: break
         }
     }

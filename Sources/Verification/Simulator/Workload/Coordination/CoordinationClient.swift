@@ -5,9 +5,9 @@ import Store
 /// outcomes. It has its own random stream.
 struct CoordinationClient: Sendable {
     /// A write with its optional idempotency key.
-    struct Asked: Sendable {
+    struct Request: Sendable {
         var operation: Store.Operation
-        var once: OnceKey?
+        var idempotencyKey: IdempotencyKey?
     }
 
     /// A request that a client sends soon after a response.
@@ -19,73 +19,73 @@ struct CoordinationClient: Sendable {
         /// Release the lock that fenced a write, although the write may still be in flight.
         case release(Fence)
         /// Continue with a claimed task.
-        case goOn
+        case continueTask
         /// Continue with a claimed job part.
         case workOnPart
         /// Send this operation, which may be a retry after an unknown outcome.
-        case say(Store.Operation)
+        case send(Store.Operation)
         /// Remove the messages that the client has seen.
         case take
     }
 
     /// The first byte of all keys that this client uses. No other key begins with it, so histories can
     /// exclude them.
-    static let keyStart = UInt8(ascii: "x")
+    static let keyPrefix = UInt8(ascii: "x")
     /// The key of the shared counter.
-    static let counter = [keyStart] + Array("n".utf8)
+    static let counter = [keyPrefix] + Array("n".utf8)
 
     let client: Int
     private let plan: CoordinationPlan
-    var random: SeededGenerator
+    var random: SeededRandom
     private var counter = 0
     /// The locks that the client believes it holds, newest last.
-    private(set) var held: [(seat: SeatName, token: UInt64)] = []
+    private(set) var held: [(seat: LockID, token: UInt64)] = []
     /// The fencing tokens recently granted, newest last. The client also writes with stale ones.
     private(set) var fences: [Fence] = []
     /// The receipts of received messages, newest last.
     private var receipts: [(queue: String, receipt: Receipt)] = []
     /// The requests sent with an idempotency key, newest last.
-    private var sent: [Asked] = []
+    private var sent: [Request] = []
     /// The request to retry, because it was rejected or its outcome is unknown.
-    private var again: Asked?
+    private var pendingRetry: Request?
     /// The follow-up to the last response.
     var followUp: FollowUp?
-    var work = WorkMemory()
+    var work = WorkState()
     /// The requests whose outcome is unknown.
-    private var lost: [RequestID] = []
+    private var unknownRequests: [RequestID] = []
     /// Whether the client should cancel the last request with an unknown outcome.
-    private var isToCancel = false
+    private var shouldCancel = false
     /// Whether the client gives up early on its current request.
-    private var isHasty = false
+    private var givesUpEarly = false
 
     init(client: Int, plan: CoordinationPlan, seed: UInt64) {
         self.client = client
         self.plan = plan
-        random = SeededGenerator(seed: seed)
+        random = SeededRandom(seed: seed)
     }
 
     /// Returns the next write, or nil if it should be an ordinary key-value write.
-    mutating func next() -> Asked? {
-        guard plan.share > 0 else { return nil }
-        if let asked = nextAtOnce() { return asked }
-        guard random.below(1000) < plan.share else { return nil }
-        let isInFocus = plan.focus != nil && random.chance(600_000)
+    mutating func next() -> Request? {
+        guard plan.writesPerThousand > 0 else { return nil }
+        if let write = nextUrgent() { return write }
+        guard random.below(1000) < plan.writesPerThousand else { return nil }
+        let isInFocus = plan.focus != nil && random.happens(600_000)
         switch isInFocus ? plan.focus ?? .leases : random.pick(Self.topics) {
-        case .leases: return Asked(operation: random.chance(650_000) ? lease() : leasedPut())
+        case .leases: return Request(operation: random.happens(650_000) ? lease() : leasedPut())
         // Locks need leases, so create some.
         case .seats:
-            return Asked(operation: random.chance(200_000) ? lease() : .act(seat()))
-        case .queues: return Asked(operation: .act(queue()))
+            return Request(operation: random.happens(200_000) ? lease() : .act(lockCommand()))
+        case .queues: return Request(operation: .act(queue()))
         case .outcomes:
-            guard random.chance(200_000), let request = cancel() else { return once() }
-            return Asked(operation: .coordinate(.cancel(request)))
-        case .fences: return Asked(operation: fenced())
-        case .barriers: return Asked(operation: .act(barrier()))
+            guard random.happens(200_000), let request = cancel() else { return idempotentRequest() }
+            return Request(operation: .coordinate(.cancel(request)))
+        case .fences: return Request(operation: fencedWrite())
+        case .barriers: return Request(operation: .act(barrier()))
         case .tasks:
-            return Asked(operation: .act(random.chance(200_000) ? schedule() : task()))
-        case .messages: return Asked(operation: .act(participate()))
-        case .groups: return Asked(operation: .act(groupAction()))
-        case .jobs: return Asked(operation: .act(jobAction()))
+            return Request(operation: .act(random.happens(200_000) ? schedule() : task()))
+        case .messages: return Request(operation: .act(participantCommand()))
+        case .groups: return Request(operation: .act(groupAction()))
+        case .jobs: return Request(operation: .act(jobAction()))
         }
     }
 
@@ -96,44 +96,48 @@ struct CoordinationClient: Sendable {
     ].flatMap { Array(repeating: $0, count: $1) }
 
     /// Whether the client has a request to send soon, before any other.
-    var isInHurry: Bool { isToCancel || again != nil || followUp != nil }
+    var hasUrgentRequest: Bool { shouldCancel || pendingRetry != nil || followUp != nil }
 
     /// Returns the request that must be sent before any other, if there is one.
-    mutating func nextAtOnce() -> Asked? {
-        if isToCancel, let request = lost.last {
-            isToCancel = false
-            return Asked(operation: .coordinate(.cancel(.id(request))))
+    mutating func nextUrgent() -> Request? {
+        if shouldCancel, let request = unknownRequests.last {
+            shouldCancel = false
+            return Request(operation: .coordinate(.cancel(.id(request))))
         }
-        if let again, random.chance(600_000) {
-            self.again = nil
-            return again
+        if let pendingRetry, random.happens(600_000) {
+            self.pendingRetry = nil
+            return pendingRetry
         }
-        guard let next = followUp, random.chance(700_000) else { return nil }
+        guard let next = followUp, random.happens(700_000) else { return nil }
         followUp = nil
         switch next {
-        case .write: return Asked(operation: fenced())
-        case .leave(let barrier): return Asked(operation: .act(leave(barrier)))
+        case .write: return Request(operation: fencedWrite())
+        case .leave(let barrier): return Request(operation: .act(leave(barrier)))
         case .release(let fence):
-            return Asked(operation: .act(ReleaseLock(fence.seat, token: fence.token)))
-        case .goOn: return Asked(operation: .act(goOn()))
-        case .workOnPart: return Asked(operation: .act(workOnPart()))
-        case .say(let operation): return Asked(operation: operation)
-        case .take: return take().map { Asked(operation: .act($0)) }
+            return Request(operation: .act(ReleaseLock(fence.lock, token: fence.token)))
+        case .continueTask: return Request(operation: .act(continueTask()))
+        case .workOnPart: return Request(operation: .act(workOnPart()))
+        case .send(let operation): return Request(operation: operation)
+        case .take: return take().map { Request(operation: .act($0)) }
         }
     }
 
     /// Decides whether the client gives up on this write early, and if so returns a long node timeout and a
     /// short client timeout. The client then cancels the write, which may reach the log much later.
-    mutating func haste(with action: ClientAction) -> (timeout: Instant.Span, givesUp: Instant.Span)? {
-        isHasty = false
-        guard plan.haste > 0, case .write(let operation, _) = action else { return nil }
+    mutating func earlyTimeouts(with action: ClientAction) -> (
+        timeout: Instant.TimeAmount, givesUp: Instant.TimeAmount
+    )? {
+        givesUpEarly = false
+        guard plan.cancelledPerThousand > 0, case .write(let operation, _) = action else { return nil }
         if case .coordinate(.cancel) = operation { return nil }
         // Late writes are what fencing tokens protect against, so make them more likely.
         let isFenced = if case .fenced = operation { true } else { false }
-        isHasty = plan.share > 0 && random.below(1000) < plan.haste * (isFenced ? 4 : 1)
-        guard isHasty else { return nil }
+        givesUpEarly =
+            plan.writesPerThousand > 0 && random.below(1000) < plan.cancelledPerThousand * (isFenced ? 4 : 1)
+        guard givesUpEarly else { return nil }
         return (
-            random.span(.seconds(4), .seconds(12)), random.magnitude(.milliseconds(10), .milliseconds(400))
+            random.duration(.seconds(4), .seconds(12)),
+            random.logUniform(.milliseconds(10), .milliseconds(400))
         )
     }
 
@@ -141,73 +145,77 @@ struct CoordinationClient: Sendable {
     mutating func forwards(unforwarded: Int) -> Bool { random.below(100) >= unforwarded }
 
     /// Records the outcome of a write.
-    mutating func learn(_ asked: Asked, _ outcome: ClientOutcome) {
+    mutating func record(_ request: Request, _ outcome: ClientOutcome) {
         switch outcome {
-        case .written(let outcome): learn(asked, outcome)
+        case .written(let outcome): record(request, outcome)
         case .unknown:
-            if asked.once != nil { again = asked } else { wonder(about: asked.operation) }
-        case .refused: if asked.once != nil, random.coin() { again = asked }
+            if request.idempotencyKey != nil {
+                pendingRetry = request
+            } else {
+                handleUnknownOutcome(about: request.operation)
+            }
+        case .refused: if request.idempotencyKey != nil, random.coinFlip() { pendingRetry = request }
         case .item, .items, .evaluated: break
         }
     }
 
     /// Records a write of any kind whose outcome is unknown.
-    mutating func note(lost request: RequestID) {
-        Self.note(request, in: &lost)
-        isToCancel = isHasty || plan.share > 0 && random.chance(250_000)
+    mutating func record(unknown request: RequestID) {
+        Self.remember(request, in: &unknownRequests)
+        shouldCancel = givesUpEarly || plan.writesPerThousand > 0 && random.happens(250_000)
     }
 
     /// Chooses a follow-up for a write without an idempotency key whose outcome is unknown.
-    private mutating func wonder(about operation: Store.Operation) {
+    private mutating func handleUnknownOutcome(about operation: Store.Operation) {
         switch operation {
-        case .coordinate(.act(let action)) where action.value is ArriveAtBarrier && random.chance(600_000):
-            followUp = .say(operation)
-        case .fenced(let fences, _) where random.chance(600_000): followUp = .release(fences[0])
-        case .coordinate(.act(let action)) where action.value is any TaskAction && random.chance(600_000):
+        case .coordinate(.act(let action)) where action.value is ArriveAtBarrier && random.happens(600_000):
+            followUp = .send(operation)
+        case .fenced(let fences, _) where random.happens(600_000): followUp = .release(fences[0])
+        case .coordinate(.act(let action)) where action.value is any TaskAction && random.happens(600_000):
             guard action.value is CompleteTask || action.value is FailTask else { return }
-            followUp = .say(operation)
-        case .coordinate(.act(let action)) where action.value is CompletePart && random.chance(600_000):
-            followUp = .say(operation)
+            followUp = .send(operation)
+        case .coordinate(.act(let action)) where action.value is CompletePart && random.happens(600_000):
+            followUp = .send(operation)
         case .coordinate(.act(let action)) where action.value is LeaveGroup:
-            loseName()
+            switchMemberName()
             return
         default: return
         }
-        isToCancel = false
+        shouldCancel = false
     }
 
-    private mutating func learn(_ asked: Asked, _ outcome: Outcome) {
+    private mutating func record(_ request: Request, _ outcome: Outcome) {
         switch outcome {
-        case .replayed(let outcome, _): learn(asked, outcome)
-        case .coordinated(.seat(.granted(let grant))):
-            Self.note((grant.seat, grant.token), in: &held)
-            Self.note(Fence(grant.seat, token: grant.token), in: &fences)
-            if random.chance(400_000) { followUp = .write }
-        case .coordinated(.task(let outcome)): learn(outcome)
-        case .coordinated(.job(let outcome)): learn(outcome)
-        case .refused(.coordination(.group(let refusal))): learn(refusal)
+        case .replayed(let outcome, _): record(request, outcome)
+        case .coordinated(.lock(.granted(let grant))):
+            Self.remember((grant.lock, grant.token), in: &held)
+            Self.remember(Fence(grant.lock, token: grant.token), in: &fences)
+            if random.happens(400_000) { followUp = .write }
+        case .coordinated(.task(let outcome)): record(outcome)
+        case .coordinated(.job(let outcome)): record(outcome)
+        case .rejected(.coordination(.group(let rejection))): record(rejection)
         case .coordinated(.done(let result)):
-            guard case .coordinate(.act(let action)) = asked.operation.unfenced else { return }
-            learn(action.value, result.value)
+            guard case .coordinate(.act(let action)) = request.operation.unfenced else { return }
+            record(action.value, result.value)
         default: break
         }
     }
 
-    private mutating func learn(_ action: any Action, _ result: any ActionResult) {
+    private mutating func record(_ action: any Action, _ result: any ActionResult) {
         switch (action, result) {
         case (let receive as ReceiveMessages, let received as ReceivedMessages):
             for message in received.items {
-                if let receipt = message.receipt { Self.note((receive.queue, receipt), in: &receipts) }
+                if let receipt = message.receipt { Self.remember((receive.queue, receipt), in: &receipts) }
             }
         case (_, BarrierOutcome.released):
             let barrier = (action as? ArriveAtBarrier)?.barrier ?? (action as? LeaveBarrier)?.barrier
-            if let barrier, random.chance(700_000) { followUp = .leave(barrier) }
-        case (_, let outcome as GroupOutcome): learn(outcome)
+            if let barrier, random.happens(700_000) { followUp = .leave(barrier) }
+        case (_, let outcome as GroupOutcome): record(outcome)
         default: break
         }
     }
 
-    static func note<Element>(_ element: Element, in list: inout [Element]) {
+    static func remember<Element>(_ element: Element, in list: inout [Element]) {
         list.append(element)
         if list.count > 6 { list.removeFirst() }
     }
@@ -215,32 +223,33 @@ struct CoordinationClient: Sendable {
     // MARK: - Generating requests
 
     mutating func span() -> Int64 {
-        random.magnitude(.milliseconds(100), plan.longest).milliseconds
+        random.logUniform(.milliseconds(100), plan.maxDuration).milliseconds
     }
 
     /// Returns the maximum duration half of the time, and otherwise a random one.
-    mutating func longSpan() -> Int64 { random.coin() ? longestSpan : span() }
+    mutating func longSpan() -> Int64 { random.coinFlip() ? longestSpan : span() }
 
-    var longestSpan: Int64 { plan.longest.milliseconds }
+    var longestSpan: Int64 { plan.maxDuration.milliseconds }
 
-    mutating func name() -> String {
+    mutating func uniqueName() -> String {
         counter += 1
         return "c\(client).\(counter)"
     }
 
     mutating func leaseID() -> String { "L\(random.below(plan.leases))" }
 
-    mutating func key() -> [UInt8] { [Self.keyStart] + Array("\(random.below(3))".utf8) }
+    mutating func key() -> [UInt8] { [Self.keyPrefix] + Array("\(random.below(3))".utf8) }
 
     private mutating func lease() -> Store.Operation {
         let id = leaseID()
         switch random.below(10) {
         case 0...3:
-            var terms = LeaseTerms(id: id, timeToLive: span(), end: random.coin() ? .delete : .release)
-            if random.coin() { terms.lockDelay = span() }
-            return .act(GrantLease(terms))
+            var settings = LeaseSettings(
+                id: id, timeToLive: span(), end: random.coinFlip() ? .delete : .release)
+            if random.coinFlip() { settings.lockDelay = span() }
+            return .act(GrantLease(settings))
         case 4...8:
-            return .act(RenewLease(id: id, timeToLive: random.chance(200_000) ? span() : nil))
+            return .act(RenewLease(id: id, timeToLive: random.happens(200_000) ? span() : nil))
         default: return .act(RevokeLease(id: id))
         }
     }
@@ -249,65 +258,65 @@ struct CoordinationClient: Sendable {
         let choice: LeaseChoice =
             switch random.below(10) {
             case 0...6: .existing(leaseID())
-            case 7: .kept
-            default: .own(milliseconds: span())
+            case 7: .current
+            default: .dedicated(milliseconds: span())
             }
         return .leasedPut(
-            key: key(), value: Array(name().utf8), guard: random.chance(100_000) ? .absent : nil,
+            key: key(), value: Array(uniqueName().utf8), guard: random.happens(100_000) ? .absent : nil,
             returnPrevious: false, lease: choice)
     }
 
-    private mutating func seatName() -> SeatName {
+    private mutating func lockID() -> LockID {
         switch random.below(10) {
-        case 0...6: SeatName(.lock, "k\(random.below(plan.locks))")
-        case 7...8: SeatName(.semaphore, "s")
-        default: SeatName(.election, "e")
+        case 0...6: LockID(.lock, "k\(random.below(plan.locks))")
+        case 7...8: LockID(.semaphore, "s")
+        default: LockID(.election, "e")
         }
     }
 
-    private mutating func seat() -> any LockAction {
-        if let mine = held.last, random.chance(450_000) {
-            let chosen = random.chance(200_000) ? random.pick(held) : mine
+    private mutating func lockCommand() -> any LockAction {
+        if let current = held.last, random.happens(450_000) {
+            let chosen = random.happens(200_000) ? random.pick(held) : current
             switch random.below(10) {
             case 0...5:
-                if !random.chance(100_000) { held.removeAll { $0.token == chosen.token } }
+                if !random.happens(100_000) { held.removeAll { $0.token == chosen.token } }
                 return ReleaseLock(chosen.seat, token: chosen.token)
             case 6...8: return RenewLock(chosen.seat, token: chosen.token)
             case _ where chosen.seat.kind != .election: return RenewLock(chosen.seat, token: chosen.token)
-            default: return ProclaimValue(chosen.seat, token: chosen.token, value: name())
+            default: return ProclaimValue(chosen.seat, token: chosen.token, value: uniqueName())
             }
         }
-        let seat = seatName()
-        if seat.kind == .semaphore, random.chance(200_000) {
-            return PutSemaphore(seat.name, permits: UInt64(random.number(in: 1...4)))
+        let lock = lockID()
+        if lock.kind == .semaphore, random.happens(200_000) {
+            return PutSemaphore(lock.name, permits: UInt64(random.number(in: 1...4)))
         }
-        if random.chance(20_000) { return BreakLock(seat) }
-        return AcquireLock(claimRequest(seat))
+        if random.happens(20_000) { return BreakLock(lock) }
+        return AcquireLock(acquireRequest(lock))
     }
 
-    private mutating func claimRequest(_ seat: SeatName) -> SeatRequest {
-        var request = SeatRequest(seat, owner: name(), timeToLive: longSpan())
-        switch seat.kind {
-        case .lock: if random.coin() { request.mode = .read }
+    private mutating func acquireRequest(_ lock: LockID) -> LockRequest {
+        var request = LockRequest(lock, owner: uniqueName(), timeToLive: longSpan())
+        switch lock.kind {
+        case .lock: if random.coinFlip() { request.mode = .read }
         case .semaphore: request.permits = UInt64(random.number(in: 1...2))
-        case .election: if random.chance(200_000) { request.priority = UInt64(random.below(3)) }
+        case .election: if random.happens(200_000) { request.priority = UInt64(random.below(3)) }
         }
-        if random.chance(400_000) { request.lease = leaseID() }
-        if random.chance(650_000) { request.wait = span() }
+        if random.happens(400_000) { request.lease = leaseID() }
+        if random.happens(650_000) { request.wait = span() }
         return request
     }
 
     mutating func queue() -> any Action {
         let queue = "q\(random.below(plan.queues))"
-        if let mine = receipts.last, random.chance(400_000) {
-            let chosen = random.chance(200_000) ? random.pick(receipts) : mine
+        if let current = receipts.last, random.happens(400_000) {
+            let chosen = random.happens(200_000) ? random.pick(receipts) : current
             switch random.below(10) {
             case 0...6:
-                if !random.chance(200_000) { receipts.removeAll { $0.receipt == chosen.receipt } }
+                if !random.happens(200_000) { receipts.removeAll { $0.receipt == chosen.receipt } }
                 return AcknowledgeMessage { ($0.queue, $0.receipt) = chosen }
             case 7:
-                let delay = random.coin() ? 0 : span()
-                return ReturnMessage {
+                let delay = random.coinFlip() ? 0 : span()
+                return RequeueMessage {
                     ($0.queue, $0.receipt, $0.delay) = (chosen.queue, chosen.receipt, delay)
                 }
             default:
@@ -322,23 +331,23 @@ struct CoordinationClient: Sendable {
             var put = PutQueue { $0.queue = queue }
             put.settings.visibility = span()
             put.settings.maximumAttempts = UInt32(random.number(in: 0...3))
-            put.settings.deadLetter = random.chance(700_000) ? "dead" : nil
+            put.settings.deadLetter = random.happens(700_000) ? "dead" : nil
             return put
         case 2...10: return enqueue(queue)
         default:
             var receive = ReceiveMessages { $0.consumer = "c\(client)" }
-            receive.queue = random.chance(100_000) ? "dead" : queue
+            receive.queue = random.happens(100_000) ? "dead" : queue
             receive.maximum = random.number(in: 1...3)
-            receive.visibility = random.coin() ? span() : 0
+            receive.visibility = random.coinFlip() ? span() : 0
             return receive
         }
     }
 
     private mutating func enqueue(_ queue: String) -> Enqueue {
         var enqueue = Enqueue { $0.queue = queue }
-        enqueue.message.body = Array(name().utf8)
-        if random.chance(150_000) { enqueue.message.delay = span() }
-        if random.chance(150_000) { enqueue.message.dedupe = "d\(random.below(3))" }
+        enqueue.message.body = Array(uniqueName().utf8)
+        if random.happens(150_000) { enqueue.message.delay = span() }
+        if random.happens(150_000) { enqueue.message.dedupe = "d\(random.below(3))" }
         return enqueue
     }
 
@@ -347,50 +356,54 @@ struct CoordinationClient: Sendable {
         return ReceiveMessages { ($0.queue, $0.visibility) = ("q0", span) }
     }
 
-    private mutating func once() -> Asked {
-        if let last = sent.last, random.chance(400_000) {
-            var asked = random.chance(300_000) ? random.pick(sent) : last
+    private mutating func idempotentRequest() -> Request {
+        if let last = sent.last, random.happens(400_000) {
+            var request = random.happens(300_000) ? random.pick(sent) : last
             // A different request with the same key must be rejected.
-            if random.chance(100_000) { asked.once?.fingerprint ^= 1 }
-            return asked
+            if random.happens(100_000) { request.idempotencyKey?.fingerprint ^= 1 }
+            return request
         }
         var operation: Store.Operation =
             switch random.below(12) {
             case 0...1: .increment(key: Self.counter, by: 1)
             case 2:
                 .put(
-                    key: key(), value: Array(name().utf8), guard: random.coin() ? .absent : nil,
+                    key: key(), value: Array(uniqueName().utf8), guard: random.coinFlip() ? .absent : nil,
                     returnPrevious: false)
             case 3: .act(enqueue("q0"))
-            case 4...6: .act(AcquireLock(claimRequest(seatName())))
+            case 4...6: .act(AcquireLock(acquireRequest(lockID())))
             case 7: .act(arrival())
             case 8: .act(AddTask(newTask()))
             case 9: .act(claimTasks())
             default: .act(receive())
             }
-        if random.chance(200_000), let fence = fence() { operation = .fenced([fence], operation) }
-        let asked = Asked(operation: operation, once: OnceKey(key: name(), fingerprint: random.next()))
-        Self.note(asked, in: &sent)
-        return asked
+        if random.happens(200_000), let fence = fence() { operation = .fenced([fence], operation) }
+        let request = Request(
+            operation: operation,
+            idempotencyKey: IdempotencyKey(key: uniqueName(), fingerprint: random.next()))
+        Self.remember(request, in: &sent)
+        return request
     }
 
-    private mutating func cancel() -> RequestName? {
-        if let request = lost.last, random.chance(600_000) {
-            return .id(random.chance(800_000) ? request : random.pick(lost))
+    private mutating func cancel() -> RequestReference? {
+        if let request = unknownRequests.last, random.happens(600_000) {
+            return .id(random.happens(800_000) ? request : random.pick(unknownRequests))
         }
         // Cancel by an idempotency key that is about to be retried or was already used.
-        guard let key = (random.chance(300_000) ? again : sent.last)?.once?.key else { return nil }
+        guard let key = (random.happens(300_000) ? pendingRetry : sent.last)?.idempotencyKey?.key else {
+            return nil
+        }
         return .key(key, principal: "")
     }
 }
 
 extension OperationRecord {
     /// Whether the operation is excluded from the recorded history.
-    var isApart: Bool {
+    var isOutsideHistory: Bool {
         guard case .write(let operation, _) = action else { return false }
         switch operation {
         case .coordinate, .leasedPut, .fenced: return true
-        default: return once != nil
+        default: return idempotencyKey != nil
         }
     }
 }

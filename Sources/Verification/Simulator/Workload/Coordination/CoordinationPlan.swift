@@ -9,7 +9,7 @@ enum CoordinationTopic: String, Sendable, CaseIterable {
 /// clients contend.
 public struct CoordinationPlan: Sendable, CustomStringConvertible {
     /// The number of writes per thousand that use these features.
-    public internal(set) var share = 0
+    public internal(set) var writesPerThousand = 0
     /// The number of locks.
     public internal(set) var locks = 1
     /// The number of named leases.
@@ -17,36 +17,39 @@ public struct CoordinationPlan: Sendable, CustomStringConvertible {
     /// The number of queues, not counting the dead-letter queue.
     public internal(set) var queues = 1
     /// The number of writes per thousand that clients give up early and cancel.
-    public internal(set) var haste = 0
+    public internal(set) var cancelledPerThousand = 0
     /// The topic of most requests. Clients that spread over all topics rarely contend, so some runs focus on
     /// one (swarm testing: Groce et al., ISSTA 2012).
     var focus: CoordinationTopic?
     /// The maximum duration of a lease, wait or visibility timeout.
-    public internal(set) var longest = Instant.Span.seconds(4)
+    public internal(set) var maxDuration = Instant.TimeAmount.seconds(4)
 
     /// A one-line description.
     public var description: String {
-        share == 0
+        writesPerThousand == 0
             ? "none"
-            : "\(share) per thousand writes, \(locks) locks, \(leases) leases, \(queues) queues, at "
-                + "most \(longest.milliseconds) ms, \(haste) per thousand cancelled early"
+            : "\(writesPerThousand) per thousand writes, \(locks) locks, \(leases) leases, \(queues) "
+                + "queues, at most \(maxDuration.milliseconds) ms, \(cancelledPerThousand) per thousand "
+                + "cancelled early"
                 + (focus.map { ", mostly \($0)" } ?? "")
     }
 }
 
-extension PlanDrawing {
+extension PlanGenerator {
     mutating func fillCoordination(_ plan: inout Plan) {
-        let share =
+        let writesPerThousand =
             switch coordination.below(20) {
             case 0...2: 0
             case 3...14: coordination.number(in: 100...280)
             default: coordination.number(in: 300...700)
             }
         plan.coordination = CoordinationPlan(
-            share: share, locks: coordination.number(in: 1...2), leases: coordination.number(in: 1...3),
+            writesPerThousand: writesPerThousand, locks: coordination.number(in: 1...2),
+            leases: coordination.number(in: 1...3),
             queues: coordination.number(in: 1...2),
-            longest: coordination.magnitude(.milliseconds(1_000), .milliseconds(6_000)))
-        plan.coordination.haste = coordination.coin() ? coordination.magnitude(10...200) : 0
-        if coordination.coin() { plan.coordination.focus = coordination.pick(CoordinationTopic.allCases) }
+            maxDuration: coordination.logUniform(.milliseconds(1_000), .milliseconds(6_000)))
+        plan.coordination.cancelledPerThousand =
+            coordination.coinFlip() ? coordination.logUniform(10...200) : 0
+        if coordination.coinFlip() { plan.coordination.focus = coordination.pick(CoordinationTopic.allCases) }
     }
 }

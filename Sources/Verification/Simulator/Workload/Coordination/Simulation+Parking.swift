@@ -7,33 +7,33 @@ import Store
 
 extension Simulation {
     /// The token of a write that no client is waiting for.
-    static var unattended: UInt64 { .max }
+    static var noClientToken: UInt64 { .max }
 
     /// Handles the outcome of a request whose command was applied or whose wait has ended.
     func finish(_ token: UInt64, _ id: RequestID, _ outcome: Outcome, _ node: SimulatedNode) {
-        guard token != Self.unattended else { return }
+        guard token != Self.noClientToken else { return }
         let number = Int(token)
         if operations[number].returned != nil {
-            node.open.removeAll { $0 == Int32(number) }
+            node.pendingOperations.removeAll { $0 == Int32(number) }
             // The client has disconnected, so release what it acquired, unless it can retry with an
             // idempotency key.
-            if operations[number].once == nil,
-                let event = abandonment(of: id, node, node.clock.now(time), node.clock.wall(time))
+            if operations[number].idempotencyKey == nil,
+                let event = abandonEvent(of: id, node, node.clock.now(time), node.clock.wall(time))
             {
                 deliver(.event(event), to: node)
             }
             return
         }
         switch outcome {
-        case .coordinated(let told) where told.isWaiting: park(number, under: id, node)
+        case .coordinated(let result) where result.isWaiting: park(number, under: id, node)
         case .replayed(let first, let original) where first.isWaiting: park(number, under: original, node)
-        default: answer(call: token, .written(outcome), node)
+        default: respond(call: token, .written(outcome), node)
         }
     }
 
     /// Makes a client wait for a request in the replicated state: its own, or the original of its retry.
     private func park(_ number: Int, under id: RequestID, _ node: SimulatedNode) {
-        operations[number].waitsWith = id
+        operations[number].awaitedRequest = id
         node.parked[id, default: []].append(UInt64(number))
     }
 
@@ -41,21 +41,21 @@ extension Simulation {
     func settle(_ id: RequestID, _ outcome: Outcome, _ node: SimulatedNode) {
         guard !node.parked.isEmpty, let tokens = node.parked.removeValue(forKey: id) else { return }
         for token in tokens {
-            let isRepeat = operations[Int(token)].requestID != id
-            finish(token, id, isRepeat ? .replayed(outcome, original: id) : outcome, node)
+            let isRetry = operations[Int(token)].requestID != id
+            finish(token, id, isRetry ? .replayed(outcome, original: id) : outcome, node)
         }
     }
 
     /// Rechecks the parked requests after a snapshot replaced the state, because this node missed the
     /// outcomes in between.
-    func lookAgain(_ node: SimulatedNode) {
+    func recheckParkedRequests(_ node: SimulatedNode) {
         for (id, _) in node.parked.sorted(by: { $0.value[0] < $1.value[0] }) {
-            switch node.core?.replica.keyspace.seatOutcome(of: id) {
+            switch node.core?.replica.keyspace.lockOutcome(of: id) {
             case .waiting: continue
-            case .granted(let grant): settle(id, .coordinated(.seat(.granted(grant))), node)
+            case .granted(let grant): settle(id, .coordinated(.lock(.granted(grant))), node)
             default:
                 for token in node.parked.removeValue(forKey: id) ?? [] {
-                    answer(
+                    respond(
                         call: token, .unknown("the state was replaced while the request was waiting"), node)
                 }
             }
@@ -63,38 +63,38 @@ extension Simulation {
     }
 
     /// Closes the connection of a client that has stopped waiting.
-    func hangUp(_ number: Int) {
+    func disconnectClient(_ number: Int) {
         let operation = operations[number]
         let node = nodes[operation.node]
-        guard node.isAlive, node.life == operation.life, node.clientCuts == 0,
-            node.parked[operation.waitsWith]?.contains(UInt64(number)) == true
+        guard node.isAlive, node.incarnation == operation.incarnation, node.clientPartitions == 0,
+            node.parked[operation.awaitedRequest]?.contains(UInt64(number)) == true
         else { return }
-        deliver(.gone(operation: Int32(number)), to: node)
+        deliver(.clientDisconnected(operation: Int32(number)), to: node)
     }
 
     /// Handles the disconnection of a parked client. Returns the event for the node, if any. A request with
     /// an idempotency key keeps its position, because the client may retry.
-    func take(
-        gone number: Int, _ node: SimulatedNode, _ own: Instant, _ wall: WallTime
+    func handle(
+        disconnected number: Int, _ node: SimulatedNode, _ localTime: Instant, _ wall: WallTime
     ) -> NodeEvent? {
-        let id = operations[number].waitsWith
-        guard let place = node.parked[id]?.firstIndex(of: UInt64(number)) else { return nil }
-        node.parked[id]?.remove(at: place)
+        let id = operations[number].awaitedRequest
+        guard let index = node.parked[id]?.firstIndex(of: UInt64(number)) else { return nil }
+        node.parked[id]?.remove(at: index)
         if node.parked[id]?.isEmpty == true { node.parked[id] = nil }
-        node.open.removeAll { $0 == Int32(number) }
-        return operations[number].once == nil ? abandonment(of: id, node, own, wall) : nil
+        node.pendingOperations.removeAll { $0 == Int32(number) }
+        return operations[number].idempotencyKey == nil ? abandonEvent(of: id, node, localTime, wall) : nil
     }
 
     /// Returns the write that abandons a request's wait or releases what it holds, or nil if there is nothing
     /// to abandon.
-    private func abandonment(
-        of id: RequestID, _ node: SimulatedNode, _ own: Instant, _ wall: WallTime
+    private func abandonEvent(
+        of id: RequestID, _ node: SimulatedNode, _ localTime: Instant, _ wall: WallTime
     ) -> NodeEvent? {
         guard node.core?.replica.keyspace.coordination.row(of: id) != nil else { return nil }
         return .write(
             Write(
-                token: Self.unattended, requestID: node.nextRequestID(wall),
-                operation: .coordinate(.abandon(id)), deadline: own + .seconds(60)))
+                token: Self.noClientToken, requestID: node.nextRequestID(wall),
+                operation: .coordinate(.abandon(id)), deadline: localTime + .seconds(60)))
     }
 }
 
@@ -104,6 +104,6 @@ extension SimulatedNode {
         requestCounter += 1
         return RequestID(
             high: UInt64(bitPattern: wall.milliseconds) << 16 | UInt64(index),
-            low: UInt64(life) << 40 | requestCounter)
+            low: UInt64(incarnation) << 40 | requestCounter)
     }
 }

@@ -1,0 +1,169 @@
+// Logging in, and creating a cluster's first user.
+
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+/// Exchanges a password for a token that expires.
+struct LoginSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "login",
+        abstract: "Log in with a password and get a token.",
+        discussion: """
+              parley login alice --token-file ~/.parley-token
+              export PARLEY_AUTH_TOKEN=$(parley login alice)
+
+            Prompts for the password, or reads it from standard input. Writes the token to the file, which \
+            only its owner can read, or prints it.
+            """)
+    @Argument(help: "The user.") var user: String
+    @Option(help: ArgumentHelp("The token's lifetime. (default: 12h)", valueName: "time"))
+    var ttl: DurationArgument?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        let environment = Environment.process
+        let file = connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"]
+        // Logging in needs no credential, and the token file may not exist yet.
+        var anonymous = connection
+        anonymous.tokenFile = nil
+        var client = try anonymous.client(environment.withoutCredentials)
+        let password = try Terminal.readSecret("Password for \(user)")
+        func logIn(_ password: String) throws(ClientError) -> ParleyResponse {
+            let json = jsonObject { json in
+                json.field("user", user)
+                json.field("password", password)
+                if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
+            }
+            return try client.sendChecked(.json("POST", "/auth/login", json))
+        }
+        let response = try withClientErrors { () throws(ClientError) in
+            do throws(ClientError) {
+                return try logIn(password.text)
+            } catch {
+                guard case .refused(let problem) = error, problem.status == 401, let old = password.verbatim
+                else { throw error }
+                return try logIn(old)
+            }
+        }
+        try saveToken(response, file, connection)
+    }
+}
+
+struct LogoutSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "logout", abstract: "Revoke the current token.")
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        _ = try withClientErrors { () throws(ClientError) in
+            try client.sendChecked(ParleyRequest("POST", "/auth/logout", body: []))
+        }
+    }
+}
+
+/// Manages authentication for the whole cluster.
+struct AuthSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "auth",
+        abstract: "Create the first administrator, and enable or disable authentication.",
+        discussion: """
+              parley auth bootstrap --token-file ~/.parley-token
+              parley auth enable --token-file ~/.parley-token
+              parley auth check write kv:app/db
+            """,
+        subcommands: [
+            Show.self, Bootstrap.self, Enable.self, Disable.self, Check.self,
+        ], defaultSubcommand: Show.self)
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show whether authentication is enabled, and the current user.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try sendAndPrint(ParleyRequest("GET", "/auth/whoami"), connection) }
+    }
+
+    struct Bootstrap: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Create the first administrator. Its token is shown once and never expires.")
+        @Option(help: ArgumentHelp("The administrator's name.", valueName: "name")) var user = "root"
+        @Flag(help: "Also set a password, from a prompt or standard input.") var password = false
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let environment = Environment.process
+            var anonymous = connection
+            anonymous.tokenFile = nil
+            var client = try anonymous.client(environment.withoutCredentials)
+            let secret = password ? try Terminal.readSecret("Password for \(user)") : nil
+            let json = jsonObject { json in
+                json.field("user", user)
+                if let secret { json.field("password", secret.text) }
+            }
+            let response = try withClientErrors { () throws(ClientError) in
+                try client.sendChecked(.json("POST", "/auth/bootstrap", json))
+            }
+            try saveToken(response, connection.tokenFile ?? environment["PARLEY_TOKEN_FILE"], connection)
+        }
+    }
+
+    struct Enable: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Require authentication.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try setAuthEnabled(true, connection) }
+    }
+
+    struct Disable: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Disable authentication, except for managing users and permissions.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try setAuthEnabled(false, connection) }
+    }
+
+    struct Check: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Check whether the current user has a permission.")
+        @Argument(help: "read, write, watch, acquire or admin.") var action: String
+        @Argument(help: "The resource, such as kv:app/db, locks:deploy* or queues.") var resource: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(
+                ParleyRequest("GET", "/auth/check", query: [("action", action), ("resource", resource)]),
+                connection)
+        }
+    }
+}
+
+private func setAuthEnabled(_ isEnabled: Bool, _ connection: ClientOptions) throws(CommandFailure) {
+    try sendAndPrint(
+        ParleyRequest("PUT", "/auth", query: [("enabled", "\(isEnabled)")], body: []), connection)
+}
+
+/// Writes the response's token to a file that only its owner can read, or prints it.
+func saveToken(_ response: ParleyResponse, _ file: String?, _ connection: ClientOptions)
+    throws(CommandFailure)
+{
+    if connection.json, file == nil { return printResponse(response.body) }
+    let json = try withClientErrors { () throws(ClientError) in try response.json() }
+    guard let token = json.text("token") else {
+        throw CommandFailure(.failure, "\(response.endpoint) returned no token")
+    }
+    guard let file else { return Terminal.line(token) }
+    try withSystemErrors("can't write \(file)") { () throws(SystemError) in
+        try PrivateFile.write(token + "\n", to: file)
+    }
+}
+
+/// Encodes a JSON object as a request body.
+func jsonObject(_ members: (inout JSONWriter) -> Void) -> [UInt8] {
+    var json = JSONWriter()
+    json.beginObject()
+    members(&json)
+    json.endObject()
+    return json.take()
+}

@@ -1,0 +1,116 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct RateLimitSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "limit",
+        abstract: "Manage per-user rate limits on each node.",
+        discussion: """
+              parley limit set batch --requests 100 --connections 20
+              parley limit set '*' --requests 1000 --bytes 50MiB
+              parley limit remove batch
+
+            The limits of * apply to each user that has none of its own, and to each unauthenticated \
+            address. A request over a limit gets 429 with Retry-After.
+            """,
+        subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the limits.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/auth/limits"), as: .limits, output, connection, page: page)
+        }
+    }
+
+    struct Change: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Set a user's limits; omitted ones are unlimited.")
+        @Argument(help: "The user, or * for the default limits.") var user: String
+        @Option(help: ArgumentHelp("Requests per second.", valueName: "number")) var requests: Int?
+        @Option(help: ArgumentHelp("Bytes per second, sent plus received.", valueName: "size"))
+        var bytes: ByteSize?
+        @Option(help: ArgumentHelp("Open connections.", valueName: "number")) var connections: Int?
+        @Option(help: ArgumentHelp("Streams.", valueName: "number")) var watches: Int?
+        @Option(help: ArgumentHelp("Blocked requests, such as long polls.", valueName: "number"))
+        var waiters: Int?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let limits = [
+                ("requests_per_s", requests), ("bytes_per_s", bytes?.bytes), ("connections", connections),
+                ("watches", watches), ("waiters", waiters),
+            ]
+            guard limits.contains(where: { $0.1 != nil }) else {
+                throw CommandFailure.usage(
+                    "specify a limit, such as --requests 100; to clear the limits, use remove")
+            }
+            let json = jsonObject { json in
+                for (name, limit) in limits { if let limit { json.field(name, limit) } }
+            }
+            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/limits", user), json), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Remove a user's limits.")
+        @Argument(help: "The user, or *.") var user: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/limits", user)), connection)
+        }
+    }
+}
+
+struct QuotaSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "quota",
+        abstract: "Manage storage quotas for key prefixes.",
+        discussion: """
+              parley quota set app/ --bytes 100MiB
+              parley quota list
+              parley quota remove app/
+
+            Keys and values count towards a quota; history does not. Writes that would exceed it are \
+            rejected. Deletions are always allowed.
+            """,
+        subcommands: [List.self, Change.self, Remove.self], defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List the quotas and their usage.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/auth/quotas"), as: .quotas, output, connection, page: page)
+        }
+    }
+
+    struct Change: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Set the storage quota of a key prefix.")
+        @Argument(help: "The key prefix.") var prefix: String
+        @Option(help: ArgumentHelp("The total size of keys and values.", valueName: "size")) var bytes:
+            ByteSize
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            let path = ParleyRequest.path("/auth/quotas", prefix)
+            try sendAndPrint(ParleyRequest("PUT", path, query: [("max_bytes", "\(bytes.bytes)")]), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Remove a quota.")
+        @Argument(help: "The key prefix.") var prefix: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/quotas", prefix)), connection)
+        }
+    }
+}

@@ -1,0 +1,243 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct UserSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "user",
+        abstract: "Manage users and their roles.",
+        discussion: """
+              parley user set alice --role reader --role deployer --password
+              parley user set ci --role deployer        # authenticates only by token
+              parley user list
+              parley user remove alice
+            """,
+        subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the users.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/auth/users"), as: .users, output, connection, page: page)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a user.")
+        @Argument(help: "The name.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/users", name)), connection)
+        }
+    }
+
+    struct Change: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create or update a user; omitted settings are unchanged.")
+        @Argument(help: "The name.") var name: String
+        @Option(name: .customLong("role"), help: ArgumentHelp("A role; may be repeated.", valueName: "name"))
+        var roles: [String] = []
+        @Flag(help: "Remove all roles.") var noRoles = false
+        @Flag(help: "Set a new password, from a prompt or standard input.") var password = false
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            guard !noRoles || roles.isEmpty else {
+                throw CommandFailure.usage("--role and --no-roles exclude each other")
+            }
+            let secret = password ? try Terminal.readSecret("New password for \(name)") : nil
+            let json = jsonObject { json in
+                if let secret { json.field("password", secret.text) }
+                if noRoles || !roles.isEmpty { json.texts("roles", roles) }
+            }
+            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/users", name), json), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Remove a user and revoke its tokens.")
+        @Argument(help: "The name.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/users", name)), connection)
+        }
+    }
+}
+
+struct RoleSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "role",
+        abstract: "Manage roles, which are named sets of permissions.",
+        discussion: """
+              parley role set app --allow read,write=kv:app/* --allow acquire=locks:app
+              parley role set reader --allow read,watch=* --deny read=kv:secret/*
+              parley role remove reader
+
+            The permissions are read, write, watch, acquire and admin. A deny rule overrides an allow \
+            rule. The role admin is built in.
+            """,
+        subcommands: [List.self, Show.self, Change.self, Remove.self], defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the roles.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/auth/roles"), as: .roles, output, connection, page: page)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a role.")
+        @Argument(help: "The name.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/roles", name)), connection)
+        }
+    }
+
+    struct Change: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create a role, or replace its permissions.")
+        @Argument(help: "The name.") var name: String
+        @Option(help: ArgumentHelp("Permissions to grant; may be repeated.", valueName: "right,…=resource"))
+        var allow: [String] = []
+        @Option(help: ArgumentHelp("Permissions to deny, overriding --allow.", valueName: "right,…=resource"))
+        var deny: [String] = []
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            for text in allow + deny where !text.contains("=") {
+                throw CommandFailure.usage("'\(text)' is not of the form read,write=kv:app/*")
+            }
+            let json = jsonObject { json in
+                json.name("grants")
+                json.beginArray()
+                for (texts, isDenial) in [(allow, false), (deny, true)] {
+                    for text in texts {
+                        let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
+                        json.beginObject()
+                        json.field("resource", parts.last ?? "")
+                        json.texts("actions", (parts.first ?? "").split(separator: ",").map(String.init))
+                        if isDenial { json.field("deny", true) }
+                        json.endObject()
+                    }
+                }
+                json.endArray()
+            }
+            try sendAndPrint(.json("PUT", ParleyRequest.path("/auth/roles", name), json), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Remove a role that is not in use.")
+        @Argument(help: "The name.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/roles", name)), connection)
+        }
+    }
+}
+
+struct TokenSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "token",
+        abstract: "Manage access tokens.",
+        discussion: """
+              parley token create --name backup --ttl 720h
+              parley token create --user ci --prefix kv:app/ > ci-token
+              parley token revoke 5d0c2a91b7e46f38
+            """,
+        subcommands: [List.self, Create.self, Revoke.self, MakeAlias.self, EndAlias.self],
+        defaultSubcommand: List.self)
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "List your tokens, or all tokens if you may read users. Secrets are never shown.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/auth/tokens"), as: .tokens, output, connection, page: page)
+        }
+    }
+
+    struct Create: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Create a token and print it. The secret is shown only once.")
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
+    }
+
+    struct CreateOptions: ParsableArguments {
+        @Option(help: ArgumentHelp("The token's name.", valueName: "text")) var name: String?
+        @Option(help: ArgumentHelp("The token's user. (default: you)", valueName: "name")) var user: String?
+        @Option(
+            name: .customLong("role"),
+            help: ArgumentHelp("Restrict the token to this role; may be repeated.", valueName: "name"))
+        var roles: [String] = []
+        @Option(help: ArgumentHelp("Restrict the token to a prefix, such as kv:app/.", valueName: "resource"))
+        var prefix: String?
+        @Option(help: ArgumentHelp("The token's lifetime. (default: unlimited)", valueName: "time"))
+        var ttl: DurationArgument?
+
+        func createToken(_ connection: ClientOptions) throws {
+            let json = jsonObject { json in
+                for (member, text) in [("name", name), ("user", user), ("prefix", prefix)] {
+                    if let text { json.field(member, text) }
+                }
+                if !roles.isEmpty { json.texts("roles", roles) }
+                if let ttl { json.field("ttl", "\(ttl.span.milliseconds)ms") }
+            }
+            var client = try connection.client()
+            let response = try withClientErrors { () throws(ClientError) in
+                try client.sendChecked(.json("POST", "/auth/tokens", json))
+            }
+            try saveToken(response, nil, connection)
+        }
+    }
+
+    struct Revoke: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
+        @Argument(help: "The token's id, as shown by list.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
+        }
+    }
+
+    // The earlier names are subcommands, not `aliases`, so that tools which walk the command tree
+    // (man pages, the compatibility check) still find them. They do not wrap the primary commands,
+    // because nesting `ClientOptions` in another option group doubles the startup time.
+
+    struct MakeAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")
+        @OptionGroup var options: CreateOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try options.createToken(connection) }
+    }
+
+    struct EndAlias: ParsableCommand {
+        static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
+        @Argument(help: "The token's id, as shown by list.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
+        }
+    }
+}
+
+extension JSONWriter {
+    mutating func texts(_ name: String, _ texts: [String]) {
+        self.name(name)
+        beginArray()
+        for text in texts { string(text) }
+        endArray()
+    }
+}

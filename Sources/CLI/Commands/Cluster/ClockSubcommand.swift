@@ -1,0 +1,87 @@
+import ArgumentParser
+import JSON
+import ParleyClient
+
+struct ClockSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "clock",
+        abstract: "Show, advance and compare a node's physical and logical clocks.",
+        discussion: """
+              parley clock show
+              parley clock observe '{"lamport":900}'
+              parley clock compare '{"vector":{"n1":2}}' '{"vector":{"n2":1}}'
+
+            Uses the clocks of the first endpoint that responds.
+            """,
+        subcommands: [Show.self, Now.self, Skew.self, Tick.self, Observe.self, Compare.self],
+        defaultSubcommand: Show.self)
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show all clocks of a node.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock"), connection) }
+    }
+
+    struct Now: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show a node's time and its uncertainty interval.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", "/clock/now", query: [("uncertainty", nil)]), connection)
+        }
+    }
+
+    struct Skew: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show the clock skew between the nodes.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try sendAndPrint(ParleyRequest("GET", "/clock/skew"), connection) }
+    }
+
+    struct Tick: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Record a local event and show the clocks.")
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try sendAndPrint(ParleyRequest("POST", "/clock/tick"), connection) }
+    }
+
+    struct Observe: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Merge a message's timestamp into the clocks and show them.")
+        @Argument(help: "The timestamp: JSON with one or more of lamport, hlc and vector.")
+        var stamp: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(.json("POST", "/clock/observe", stamp.rawBytes), connection)
+        }
+    }
+
+    struct Compare: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show whether one timestamp is before, after, concurrent with or equal to another.")
+        @Argument(help: "A timestamp.") var one: String
+        @Argument(help: "Another timestamp.") var other: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws { for stamp in [one, other] { _ = try stampJSON(stamp) } }
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            for (name, stamp) in [("a", one), ("b", other)] {
+                json.name(name)
+                json.value(try stampJSON(stamp))
+            }
+            json.endObject()
+            try sendAndPrint(.json("POST", "/clock/compare", json.take()), connection)
+        }
+    }
+}
+
+private func stampJSON(_ text: String) throws -> JSONValue {
+    do throws(JSONError) {
+        return try JSONValue(parsing: text)
+    } catch {
+        throw ValidationError("'\(text)' is not JSON: \(error)")
+    }
+}

@@ -1,0 +1,150 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+struct StatusCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show the state that each node reports.",
+        discussion: """
+            Queries each endpoint and each member that the endpoints know. Exits with 5 if no node \
+            responds, and with 1 if only some do.
+            """)
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let nodes = try withClientErrors { () throws(ClientError) in try client.status() }
+        if connection.json { printResponse(json(nodes)) } else { show(nodes) }
+        let unreachable = nodes.filter { $0.report == nil }
+        guard unreachable.isEmpty else {
+            let names = unreachable.map {
+                "\($0.name.isEmpty ? $0.endpoint.url : $0.name) (\($0.failure ?? ""))"
+            }
+            throw CommandFailure(.failure, "no response from \(names.joined(separator: ", "))")
+        }
+    }
+
+    private func show(_ nodes: [NodeStatus]) {
+        var rows = [
+            ["NODE", "URL", "STATE", "TERM", "LEADER", "REVISION", "COMMITTED", "HEALTH", "ANSWERED IN"]
+        ]
+        for node in nodes {
+            guard let report = node.report else {
+                rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, "no response"])
+                continue
+            }
+            func number(_ value: UInt64?) -> String { value.map { "\($0)" } ?? "-" }
+            rows.append([
+                node.name, node.endpoint.url, state(node.name, report), number(report.term),
+                report.leader ?? "none", number(report.revision), number(report.commitIndex),
+                report.health ?? "-", "\(report.elapsed.milliseconds) ms",
+            ])
+        }
+        Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
+        for node in nodes {
+            if let failure = node.report?.quorumFailure { Terminal.line("\(node.name): \(failure)") }
+        }
+    }
+
+    private func state(_ name: String, _ report: NodeReport) -> String {
+        guard let leader = report.leader else { return "no leader" }
+        return leader == name ? "leader" : "follower"
+    }
+
+    private func json(_ nodes: [NodeStatus]) -> [UInt8] {
+        var writer = JSONWriter()
+        writer.beginObject()
+        writer.name("nodes")
+        writer.beginArray()
+        for node in nodes {
+            writer.beginObject()
+            writer.field("name", node.name)
+            writer.field("url", node.endpoint.url)
+            if let failure = node.failure { writer.field("failure", failure) }
+            if let report = node.report { write(report, node.name, into: &writer) }
+            writer.endObject()
+        }
+        writer.endArray()
+        writer.endObject()
+        return writer.take()
+    }
+
+    private func write(_ report: NodeReport, _ name: String, into writer: inout JSONWriter) {
+        writer.field("state", state(name, report))
+        if let term = report.term { writer.field("term", term) }
+        if let leader = report.leader { writer.field("leader", leader) }
+        if let revision = report.revision { writer.field("revision", revision) }
+        if let index = report.commitIndex { writer.field("commit_index", index) }
+        if let health = report.health { writer.field("health", health) }
+        if let failure = report.quorumFailure { writer.field("quorum_failure", failure) }
+        writer.field("answered_in_us", report.elapsed.microseconds)
+    }
+}
+
+/// Shows the members. Replication progress is fetched from the leader, whichever node responds first.
+func showMembers(_ connection: ClientOptions) throws {
+    var client = try connection.client()
+    let members = try withClientErrors { () throws(ClientError) in try client.members() }
+    if connection.json { return printResponse(members.body) }
+    let items = client.membersFromLeader(among: members.items) ?? members.items
+    var rows = [
+        [
+            "NODE", "ROLE", "STATE", "URL", "MATCHES", "BEHIND", "ROUND TRIP", "HEALTH", "VERSION",
+            "WANTED",
+        ]
+    ]
+    for member in items {
+        let isAlive = member.text("alive") ?? "alive" == "alive"
+        let roundTrip = isAlive ? member["rtt_ms"]?.double.map { "\(($0 * 100).rounded() / 100) ms" } : nil
+        rows.append([
+            member.text("name") ?? "?", member.text("role") ?? "-",
+            (isAlive ? member.text("state") : member.text("alive")) ?? "-",
+            member.text("url") ?? "-", member.number("match_index").map { "\($0)" } ?? "-",
+            member.number("lag_entries").map { "\($0)" } ?? "-", roundTrip ?? "-",
+            member.text("health") ?? "-", member.text("version") ?? "-", member.text("wanted") ?? "",
+        ])
+    }
+    Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
+}
+
+struct LeaderCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "leader", abstract: "Print the leader's name, URL and term.",
+        discussion: "Exits with 5 if there is no leader.")
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let leader = try withClientErrors { () throws(ClientError) in try client.leader() }
+        if connection.json { return printResponse(leader.body) }
+        Terminal.line("\(leader.name)\t\(leader.url)\tterm \(leader.term)")
+    }
+}
+
+struct Transfer: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Transfer leadership to another member.",
+        discussion:
+            """
+            Without a name, picks the member with the most up-to-date log. Returns once that member is the \
+            leader.
+            """
+    )
+
+    @Argument(help: ArgumentHelp("The new leader.", valueName: "name")) var to: String?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var client = try connection.client()
+        let result = try withClientErrors { () throws(ClientError) in try client.transferLeadership(to: to) }
+        if connection.json { return printResponse(result.body) }
+        let before = result.to == result.from ? " already" : ", after \(result.from)"
+        Terminal.line("\(result.to) leads in term \(result.term)\(before)")
+    }
+}

@@ -1,0 +1,39 @@
+import ArgumentParser
+import ParleyClient
+
+struct GossipSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "gossip",
+        abstract: "Show one node's view of which members are alive.",
+        discussion: """
+              parley gossip show --endpoints http://127.0.0.1:7072
+              parley gossip detector
+
+            Shows the view of the first endpoint that responds. Query the other nodes too: a link that \
+            fails in one direction looks different from each side.
+            """,
+        subcommands: [Show.self, Detector.self],
+        defaultSubcommand: Show.self)
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show each member's gossip state, the nodes that suspect it, and counters.")
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/gossip"), as: .gossipMembers, output, connection)
+        }
+    }
+
+    struct Detector: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract:
+                """
+                Show the failure detector's diagnosis of each member: healthy, paused, broken link or silent.
+                """
+        )
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try list(ParleyRequest("GET", "/detector"), as: .diagnoses, output, connection) }
+    }
+}

@@ -1,0 +1,158 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+struct Members: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Show or change the cluster's membership.",
+        discussion: """
+              parley members
+              parley members remove n1
+              parley members set n1 n2 n4 --dry-run
+
+            Start a new node with parley serve --join, which adds it as a member. A new voter gets its \
+            vote once it has caught up. The WANTED column shows pending changes.
+
+            A change waits until it is committed. If it is still pending after --timeout or --wait, the \
+            command prints what it is waiting for and exits with 5; the change continues. Only add, and \
+            any change with --wait 0s, exit with 0 while the change is pending.
+            """,
+        subcommands: [Add.self, Remove.self, Promote.self, Demote.self, Move.self, SetMembers.self])
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws { try showMembers(connection) }
+
+    struct Add: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Add a member manually; parley serve --join does this automatically.")
+        @Argument(help: "The member's name.") var name: String
+        @Argument(help: "The member's peer URL.") var url: String
+        @Flag(help: "Add it as a non-voting learner.") var learner = false
+        @Option(help: ArgumentHelp("The member to remove once the new one is a voter.", valueName: "name"))
+        var replace: String?
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            json.field("name", name)
+            json.field("peer_url", url)
+            json.field("role", learner ? "learner" : "voter")
+            if let replace { json.field("replaces", replace) }
+            json.endObject()
+            try options.send(ParleyRequest("POST", "/members", body: json.take()), acceptsPending: true)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Remove a member. After exit code 0 its machine can be switched off.")
+        @Argument(help: "The member's name.") var name: String
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws { try options.send(ParleyRequest("DELETE", ParleyRequest.path("/members", name))) }
+    }
+
+    struct Promote: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Promote a learner to voter.")
+        @Argument(help: "The member's name.") var name: String
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws {
+            try options.send(ParleyRequest("POST", ParleyRequest.path("/members", name, "/promote")))
+        }
+    }
+
+    struct Demote: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Demote a voter to learner.")
+        @Argument(help: "The member's name.") var name: String
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws {
+            try options.send(ParleyRequest("POST", ParleyRequest.path("/members", name, "/demote")))
+        }
+    }
+
+    struct Move: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Change a member's peer URL.")
+        @Argument(help: "The member's name.") var name: String
+        @Argument(help: "The new URL.") var url: String
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            json.field("peer_url", url)
+            json.endObject()
+            try options.send(ParleyRequest("PATCH", ParleyRequest.path("/members", name), body: json.take()))
+        }
+    }
+
+    struct SetMembers: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Set the list of members, removing all others.")
+        @Argument(help: "The names of the members to keep.") var names: [String]
+        @Flag(help: "Only show the planned changes and the fault tolerance during them.") var dryRun = false
+        @OptionGroup var options: MemberChangeOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            json.name("members")
+            json.beginArray()
+            for name in names {
+                json.beginObject()
+                json.field("name", name)
+                json.endObject()
+            }
+            json.endArray()
+            json.endObject()
+            let query: [(name: String, value: String?)] = dryRun ? [("dry_run", nil)] : []
+            try options.send(ParleyRequest("PUT", "/members", query: query, body: json.take()))
+        }
+    }
+}
+
+/// The options of every membership change.
+struct MemberChangeOptions: ParsableArguments {
+    @Option(
+        help: ArgumentHelp(
+            "How long to wait until the change is committed, also for a new member to start; 0s only "
+                + "records it. (default: --timeout)", valueName: "time"))
+    var wait: DurationArgument?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    /// Sends a change and prints the response. A change that is not committed fails, unless it is pending
+    /// and the caller expects that.
+    func send(_ request: ParleyRequest, acceptsPending: Bool = false) throws {
+        var request = request
+        if request.body != nil { request.headers.append(("Content-Type", "application/json")) }
+        // Earlier releases reject the parameter, so it is sent only on request.
+        if let wait { request.query.append(("wait", "\(wait.span.milliseconds)ms")) }
+        var client = try connection.client(waiting: wait?.span ?? .zero)
+        let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+        printResponse(response.body)
+        guard !request.query.contains(where: { $0.name == "dry_run" }) else { return }
+        let json = try withClientErrors { () throws(ClientError) in try response.json() }
+        let detail = json.text("detail") ?? ""
+        switch json.text("status") {
+        case "committed": break
+        case "pending":
+            let line = "the change is pending: \(detail). It continues; 'parley members' shows what is left"
+            let isExpected = wait.map { $0.span == .zero } ?? acceptsPending
+            guard isExpected else { throw CommandFailure(.unavailable, line) }
+            Terminal.write("parley: \(line)\n", to: STDERR_FILENO)
+        case let status?: throw CommandFailure(.failure, "the change is \(status): \(detail)")
+        case nil:
+            Terminal.write(
+                "parley: the change may be pending: \(response.endpoint) runs an earlier release, which does "
+                    + "not wait. 'parley members' shows what is left\n", to: STDERR_FILENO)
+        }
+    }
+}

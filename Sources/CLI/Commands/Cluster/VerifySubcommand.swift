@@ -1,0 +1,50 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+/// Compares the replicas' states.
+struct VerifySubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "verify",
+        abstract: "Check that all members hold the same state.",
+        discussion: """
+            Every member hashes its state at the same log index. A member that differs from the majority \
+            is taken out of service, as it is by the comparisons that run in the background. Needs the \
+            admin permission on the cluster.
+
+            Exits with 0 if all members agree, with 1 if one has diverged, and with 5 if one could not be \
+            verified. With --json, prints the response of GET /verify.
+            """)
+
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        // Unless a timeout is given, the node's limit applies: hashing a large state takes a while.
+        var client = try connection.client(waiting: connection.timeout == nil ? .seconds(60) : .zero)
+        let response = try withClientErrors { () throws(ClientError) in
+            try client.sendChecked(ParleyRequest("GET", "/verify"))
+        }
+        guard let body = try? JSONValue(parsing: response.body), let result = body["result"]?.string,
+            let detail = body["detail"]?.string, let members = body["members"]?.elements
+        else { throw CommandFailure(.failure, "the response to GET /verify is malformed") }
+        if connection.json { printResponse(response.body) } else { printTable(members) }
+        let line = Terminal.printable(detail.rawBytes)
+        guard result == "consistent" else {
+            throw CommandFailure(result == "incomplete" ? .unavailable : .failure, line)
+        }
+        if !connection.json { Terminal.line(line) }
+    }
+
+    private func printTable(_ members: [JSONValue]) {
+        let fields = ["name", "index", "digest", "status"]
+        let cells = members.map { member in
+            fields.map { field in
+                guard let value = member[field] else { return "-" }
+                return Terminal.printable(value.string?.rawBytes ?? value.serialized())
+            }
+        }
+        Terminal.write(Terminal.table([fields.map { $0.uppercased() }] + cells).rawBytes)
+    }
+}

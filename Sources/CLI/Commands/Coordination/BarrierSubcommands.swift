@@ -1,0 +1,122 @@
+import ArgumentParser
+import CLISupport
+import ParleyClient
+import Primitives
+
+struct BarrierSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "barrier",
+        abstract: "Wait until all parties have arrived.",
+        discussion: """
+              parley barrier arrive start --member w1 --parties 3 --wait 60s && ./start-work
+
+            arrive and leave exit with 1 if the wait times out before all parties are there. The arrival \
+            stays recorded, and arriving again as the same member resumes the wait.
+            """,
+        subcommands: [
+            Arrive.self, Leave.self, Show.self, Configure.self, Reset.self, Remove.self,
+        ])
+
+    struct Arrive: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Arrive, and wait until all have arrived.")
+        @Argument(help: "The barrier.") var barrier: String
+        @Option(help: "The party's name.") var member: String
+        @Option(help: "The number of parties; creates the barrier if needed.") var parties: Int?
+        @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
+        @Option(help: ArgumentHelp("Break the barrier when this lease ends.", valueName: "id"))
+        var lease: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var query = [("member", member)] + durationQueryItems(("wait", wait))
+            if let parties { query.append(("parties", "\(parties)")) }
+            if let lease { query.append(("lease", lease)) }
+            try waitAtBarrier(
+                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/arrive"), query: query),
+                wait, connection)
+        }
+    }
+
+    struct Leave: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Leave, and wait until all have left.")
+        @Argument(help: "The barrier.") var barrier: String
+        @Option(help: "The party's name.") var member: String
+        @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query = [("member", member)] + durationQueryItems(("wait", wait))
+            try waitAtBarrier(
+                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/leave"), query: query), wait,
+                connection)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a barrier, or all of them.")
+        @Argument(help: "The barrier.") var barrier: String?
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            if let barrier {
+                return try sendAndPrint(
+                    ParleyRequest("GET", ParleyRequest.path("/barriers", barrier)), connection)
+            }
+            try list(ParleyRequest("GET", "/barriers"), as: .barriers, output, connection)
+        }
+    }
+
+    struct Configure: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create or configure a barrier.")
+        @Argument(help: "The barrier.") var barrier: String
+        @Option(help: "The number of parties.") var parties: Int
+        @Option(help: ArgumentHelp("Delete the barrier after this idle time.", valueName: "time")) var ttl:
+            DurationArgument?
+        @Flag(help: "Keep the barrier open once all parties have arrived.") var once = false
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var query = [("parties", "\(parties)")] + durationQueryItems(("ttl", ttl))
+            if once { query.append(("generations", "once")) }
+            try sendAndPrint(
+                ParleyRequest("PUT", ParleyRequest.path("/barriers", barrier), query: query), connection)
+        }
+    }
+
+    struct Reset: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Start a new generation; waiting parties see a broken barrier.")
+        @Argument(help: "The barrier.") var barrier: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/barriers", barrier, "/reset")), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a barrier.")
+        @Argument(help: "The barrier.") var barrier: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/barriers", barrier)), connection)
+        }
+    }
+}
+
+/// Sends a blocking barrier request and prints the response. Fails if the wait times out.
+private func waitAtBarrier(_ request: ParleyRequest, _ wait: DurationArgument?, _ connection: ClientOptions)
+    throws(CommandFailure)
+{
+    var client = try connection.client(waiting: wait?.span ?? .zero)
+    let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+    printResponse(response.body)
+    if response.status == 202 { throw CommandFailure(.failure, "timed out waiting for the other parties") }
+}

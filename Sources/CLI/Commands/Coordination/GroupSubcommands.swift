@@ -1,0 +1,162 @@
+import ArgumentParser
+import CLISupport
+import ParleyClient
+import Primitives
+
+struct GroupCommands: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "group",
+        abstract: "Distribute partitions among the members of a group, with one owner each.",
+        discussion: """
+              parley group create g --partitions 64
+              parley group join g w1 --hold   print each new assignment
+              parley group sync g w1 817      acknowledge generation 817
+              parley group show g
+
+            A partition that is moving is first removed from its owner's assignment. It is reassigned once \
+            the owner has run sync, has left, or has expired. A process that is no longer a member must \
+            stop all its work.
+            """,
+        subcommands: [
+            GroupCreate.self, GroupList.self, GroupShow.self, GroupJoin.self, GroupAssignmentSubcommand.self,
+            GroupSync.self, GroupLeave.self, GroupDelete.self,
+        ])
+}
+
+struct GroupCreate: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Create a group, or update the given settings.")
+
+    @Argument(help: "The group's name.") var name: String
+    @Option(help: ArgumentHelp("The number of partitions. (default: 64)", valueName: "number"))
+    var partitions: Int?
+    @Option(
+        help: ArgumentHelp("sticky (the default), consistent_hash or round_robin.", valueName: "strategy"))
+    var strategy: String?
+    @Option(
+        help: ArgumentHelp(
+            "How long a member has to release revoked partitions before it is evicted. (default: 30s)",
+            valueName: "time"))
+    var revocation: String?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        let query = queryItems(
+            ("partitions", partitions.map { "\($0)" }), ("strategy", strategy), ("revocation", revocation))
+        try sendAndPrint(ParleyRequest("PUT", ParleyRequest.path("/groups", name), query: query), connection)
+    }
+}
+
+struct GroupList: ParsableCommand {
+    static let configuration = CommandConfiguration(commandName: "list", abstract: "List the groups.")
+
+    @OptionGroup var page: PageOptions
+    @OptionGroup var output: TableOptions
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try list(ParleyRequest("GET", "/groups"), as: .groups, output, connection, page: page)
+    }
+}
+
+struct GroupShow: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show a group's members and partition owners.")
+
+    @Argument(help: "The group's name.") var name: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/groups", name)), connection)
+    }
+}
+
+/// The arguments that identify a group member.
+struct MemberArguments: ParsableArguments {
+    @Argument(help: "The group.") var name: String
+    @Argument(help: "The member's name, which must be unique to this process.") var worker: String
+
+    func request(_ method: String, _ rest: String, _ query: [(name: String, value: String?)] = [])
+        -> ParleyRequest
+    {
+        ParleyRequest(method, ParleyRequest.path("/groups", name, rest), query: [("worker", worker)] + query)
+    }
+}
+
+struct GroupJoin: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join", abstract: "Join a group, or renew a membership.",
+        discussion: """
+            With --hold, the command leaves the group when it is interrupted or terminated, so stop \
+            working on its partitions first. If it is killed, the membership expires. When a new line no \
+            longer lists a partition, stop working on it and run sync within the group's --revocation \
+            time. Exits with 3 if the membership has ended, and with 5 if no node responded within the TTL \
+            or the revocation time. In both cases all work must stop.
+
+            Exits with 75 while another process holds a membership with that name. After a crash, it waits \
+            until the earlier membership has expired.
+            """)
+
+    @OptionGroup var member: MemberArguments
+    @Option(
+        help: ArgumentHelp(
+            "How long the membership lasts without renewal. (default: 30s)", valueName: "time"))
+    var ttl: DurationArgument?
+    @Flag(help: "Stay a member until interrupted, and print each new assignment.") var hold =
+        false
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var request = member.request("POST", "/join", durationQueryItems(("ttl", ttl)))
+        request.isIdempotent = true
+        guard hold else { return try sendAndPrint(request, connection) }
+        try GroupMembership.run(
+            request, path: ParleyRequest.path("/groups", member.name), worker: member.worker, connection)
+    }
+}
+
+struct GroupAssignmentSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "assignment", abstract: "Show a member's assigned partitions.")
+
+    @OptionGroup var member: MemberArguments
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws { try sendAndPrint(member.request("GET", "/assignment"), connection) }
+}
+
+struct GroupSync: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "sync", abstract: "Acknowledge an assignment, after stopping work on revoked partitions."
+    )
+
+    @OptionGroup var member: MemberArguments
+    @Argument(help: "The assignment's generation.") var generation: UInt64
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try sendAndPrint(member.request("POST", "/sync", [("generation", "\(generation)")]), connection)
+    }
+}
+
+struct GroupLeave: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "leave", abstract: "Leave a group, after all work has stopped.")
+
+    @OptionGroup var member: MemberArguments
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws { try sendAndPrint(member.request("POST", "/leave"), connection) }
+}
+
+struct GroupDelete: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete", abstract: "Delete a group and evict its members.")
+
+    @Argument(help: "The group's name.") var name: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/groups", name)), connection)
+    }
+}

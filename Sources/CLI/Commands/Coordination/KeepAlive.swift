@@ -1,0 +1,139 @@
+import CLISupport
+import Glibc
+import ParleyClient
+import Platform
+import Primitives
+
+/// Renews a lease or lock through any available node while this program or its command runs. It reports the
+/// loss before the lease can have expired.
+struct KeepAlive: ~Copyable {
+    enum Outcome {
+        /// The command exited with this shell exit code.
+        case exited(Int32)
+        /// The lease or lock was lost, and the command was stopped.
+        case lost
+    }
+
+    var client: ClusterClient<CurlTransport>
+    private let timeToLive: Instant.TimeAmount
+    private let signals: SignalSource
+    private var poller: Poller
+    private var renewAt = Instant.zero
+    /// Why the last renewal failed, if it did.
+    private var lastFailure: String?
+    private var outage = OutageReporter()
+    /// The time until which the lease is certain not to have expired.
+    private(set) var validUntil = Instant.zero
+
+    private var interval: Instant.TimeAmount {
+        min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(3))
+    }
+
+    /// Takes over signal handling for the process.
+    init(_ client: ClusterClient<CurlTransport>, timeToLive: Instant.TimeAmount) throws(CommandFailure) {
+        let signals = try withSystemErrors("cannot set up signal handling") { () throws(SystemError) in
+            try SignalSource([.terminate, .interrupt, .hangUp, .childEnded])
+        }
+        let poller = try withSystemErrors("cannot create a poller") { () throws(SystemError) in try Poller() }
+        try withSystemErrors("cannot wait for signals") { () throws(SystemError) in
+            try poller.add(signals.descriptor, token: 1, for: .read)
+        }
+        self.signals = signals
+        self.poller = poller
+        self.client = client
+        self.timeToLive = timeToLive
+    }
+
+    /// Starts renewing; `requestedAt` is when the lease was requested. With `isUrgent`, a command depends on
+    /// the lease, so renewals time out early enough to try other nodes.
+    mutating func begin(since requestedAt: Instant, isUrgent: Bool = true) {
+        recordRenewal(at: requestedAt)
+        guard isUrgent else { return }
+        client = ClusterClient(endpoints: client.endpoints, timeout: interval, transport: CurlTransport())
+    }
+
+    private mutating func recordRenewal(at requestedAt: Instant) {
+        validUntil = requestedAt + timeToLive
+        renewAt = requestedAt + interval
+    }
+
+    /// Renews if a renewal is due or `isDue` is set. Throws if the renewal is rejected or the lease may have
+    /// expired.
+    mutating func renewIfDue(
+        isDue: Bool = false,
+        _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
+    ) throws(CommandFailure) {
+        let requestedAt = Clock.now()
+        guard isDue || requestedAt >= renewAt else { return }
+        // After a long pause, such as a suspended machine, stop without contacting the cluster first.
+        guard requestedAt < validUntil else {
+            throw CommandFailure(
+                .unavailable, "it was not renewed in time: \(lastFailure ?? "this process was paused")")
+        }
+        do throws(ClientError) {
+            try renew(&client)
+            outage.succeeded()
+            lastFailure = nil
+            recordRenewal(at: requestedAt)
+        } catch {
+            if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
+            let now = Clock.now()
+            guard !isDue, now < validUntil else { throw CommandFailure(error) }
+            outage.failed(error)
+            lastFailure = CommandFailure(error).message
+            renewAt = min(now + .milliseconds(200), validUntil)
+        }
+    }
+
+    /// Returns the pending termination signal, if any.
+    func stopSignal() -> Int32? {
+        while let signal = signals.next() { if signal != .childEnded { return signal.number } }
+        return nil
+    }
+
+    /// Waits for a signal, or until `instant`.
+    mutating func pause(until instant: Instant) {
+        var ready: [Poller.Ready] = []
+        poller.wait(until: instant, into: &ready)
+    }
+
+    /// Waits for a signal, or until it is time to renew.
+    mutating func pause() { pause(until: min(renewAt, validUntil)) }
+
+    /// Runs a command while renewing the lease or lock called `name`.
+    mutating func run(
+        _ arguments: [String], environment: ChildEnvironment, grace: Instant.TimeAmount,
+        reaper: ProcessReaper,
+        keeping name: String,
+        _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
+    ) -> Outcome {
+        // On a terminal, the command stays in the foreground process group with this program.
+        let isOnTerminal = isatty(STDIN_FILENO) == 1
+        var command: SupervisedCommand
+        do throws(SystemError) {
+            command = try SupervisedCommand(
+                arguments, environment: environment, hasOwnGroup: !isOnTerminal, reaper: reaper)
+        } catch {
+            Terminal.write("parley: \(arguments[0]): \(error)\n", to: STDERR_FILENO)
+            return .exited(error.shellExitCode)
+        }
+        while true {
+            if command.isStopping { pause(until: command.killAt) } else { pause() }
+            while let signal = signals.next() {
+                guard signal != .childEnded else { continue }
+                // The terminal's own signals have reached the command already.
+                command.forward(signal.number, wasDelivered: isOnTerminal && signal == .interrupt)
+            }
+            if let termination = command.poll() {
+                return command.isStopping ? .lost : .exited(termination.shellExitCode)
+            }
+            if command.isStopping { continue }
+            do throws(CommandFailure) {
+                try renewIfDue(renew)
+            } catch {
+                Terminal.write("parley: \(name) was lost: \(error.message)\n", to: STDERR_FILENO)
+                command.stop(after: grace)
+            }
+        }
+    }
+}

@@ -1,0 +1,385 @@
+import ArgumentParser
+import CLISupport
+import ParleyClient
+import Primitives
+
+private let runDiscussion = """
+    Acquires the lock, leadership or permits, runs the command, and releases them. The command's exit code \
+    is passed on (128 plus the signal number if a signal killed it). They are held under a lease that is \
+    renewed through any available node, so they survive the failure of a node, including the leader. If \
+    this program is killed, the command is terminated too, and they are released at most a second after \
+    --ttl. If they are lost, because no renewal succeeded in time or another client broke the lock, the \
+    command gets SIGTERM, then SIGKILL after --grace. It may keep working until then, so send its fencing \
+    token with its writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header) to \
+    have late writes rejected.
+
+    Signals are forwarded to the command. It inherits the endpoints, the TLS files and the credential.
+
+    Exits with 75 if they were not acquired within --wait, with 76 if they were lost, with 126 or 127 if \
+    the command can't be run, and otherwise with the command's exit code.
+    """
+
+/// Read-write locks.
+struct LockSubcommand: LockKindSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "lock",
+        abstract: "Run a command under a lock, or manage locks.",
+        discussion: """
+              parley lock deploy -- ./deploy.sh
+              parley lock cron --wait 0s -- ./job      # skip if the lock is held
+              parley lock data --mode read -- ./backup
+              parley lock show deploy ; parley lock watch deploy
+              T=$(parley lock acquire deploy --json | jq .token)
+              parley lock release deploy --token $T
+
+            If a lock is named like a subcommand, use run: parley lock run show -- ...
+            """,
+        subcommands: [
+            Run.self, Acquire.self, RenewLockSubcommand<Self>.self, ReleaseLockSubcommand<Self>.self,
+            Check.self,
+            ShowLocksSubcommand<Self>.self, WatchLockSubcommand<Self>.self, Break.self,
+        ], defaultSubcommand: Run.self)
+    static let kind = LockKind.lock
+    static let noun = "lock"
+    static let table = Table.locks
+
+    struct Run: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Run a command while holding the lock (the default subcommand).",
+            discussion: runDiscussion)
+        @Argument(help: "The lock.") var name: String
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
+        var owner: String?
+        @Option(help: ArgumentHelp("Exclusive (write) or shared (read).", valueName: "write|read"))
+        var mode: String?
+        @OptionGroup var options: LockedCommandOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws { try options.check() }
+
+        func run() throws {
+            let query = queryItems(("owner", owner ?? LockedCommandOptions.defaultOwner), ("mode", mode))
+            try LockedCommandRunner.run(.lock, name, query: query, options, connection)
+        }
+    }
+
+    struct Acquire: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Acquire a lock and print its token. It is held until it is released or expires.")
+        @Argument(help: "The lock.") var name: String
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
+        var owner: String?
+        @Option(help: ArgumentHelp("Exclusive (write) or shared (read).", valueName: "write|read"))
+        var mode: String?
+        @OptionGroup var options: AcquireOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query =
+                queryItems(("owner", owner ?? LockedCommandOptions.defaultOwner), ("mode", mode))
+                + options.query
+            try acquireAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/locks", name, "/acquire"), query: query), options,
+                connection)
+        }
+    }
+
+    struct Check: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Exit with 4 unless the token belongs to a current holder.")
+        @OptionGroup var held: HeldLockArguments
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(held.request(LockSubcommand.kind, "/check", method: "GET"), connection)
+        }
+    }
+
+    struct Break: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Force the release of a lock.")
+        @Argument(help: "The lock.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/locks", name)), connection)
+        }
+    }
+}
+
+/// Leader elections among clients.
+struct ElectSubcommand: LockKindSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "elect",
+        abstract: "Run a command as the elected leader, or manage elections.",
+        discussion: """
+              parley elect scheduler --value http://10.0.0.7:80 -- ./scheduler
+              parley elect show scheduler
+
+            If an election is named like a subcommand, use run: parley elect run show -- ...
+            """,
+        subcommands: [
+            Run.self, Campaign.self, Proclaim.self, RenewLockSubcommand<Self>.self,
+            ReleaseLockSubcommand<Self>.self,
+            ShowLocksSubcommand<Self>.self, WatchLockSubcommand<Self>.self,
+        ],
+        defaultSubcommand: Run.self)
+    static let kind = LockKind.election
+    static let noun = "election"
+    static let table = Table.elections
+    static let release = "resign"
+
+    struct Run: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Run a command as the leader (the default subcommand).", discussion: runDiscussion)
+        @Argument(help: "The election.") var name: String
+        @OptionGroup var candidacy: CandidateOptions
+        @OptionGroup var options: LockedCommandOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws { try options.check() }
+
+        func run() throws {
+            try LockedCommandRunner.run(.election, name, query: candidacy.query, options, connection)
+        }
+    }
+
+    struct Campaign: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Become the leader and print the token.")
+        @Argument(help: "The election.") var name: String
+        @OptionGroup var candidacy: CandidateOptions
+        @OptionGroup var options: AcquireOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query = candidacy.query + options.query
+            try acquireAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/elections", name, "/campaign"), query: query),
+                options, connection)
+        }
+    }
+
+    struct Proclaim: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Publish a new value as the leader.")
+        @OptionGroup var held: HeldLockArguments
+        @Argument(help: "The value.") var value: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var request = held.request(ElectSubcommand.kind, "/proclaim")
+            request.query.append(("value", value))
+            try sendAndPrint(request, connection)
+        }
+    }
+}
+
+/// Counting semaphores.
+struct SemaphoreSubcommand: LockKindSubcommand {
+    static let configuration = CommandConfiguration(
+        commandName: "semaphore",
+        abstract: "Run a command with semaphore permits, or manage semaphores.",
+        discussion: """
+              parley semaphore set gpu --permits 2
+              parley semaphore gpu -- ./train
+              parley semaphore show gpu
+
+            If a semaphore is named like a subcommand, use run: parley semaphore run show -- ...
+            """,
+        subcommands: [
+            Run.self, Acquire.self, RenewLockSubcommand<Self>.self, ReleaseLockSubcommand<Self>.self,
+            ShowLocksSubcommand<Self>.self,
+            Configure.self, Remove.self,
+        ], defaultSubcommand: Run.self)
+    static let kind = LockKind.semaphore
+    static let noun = "semaphore"
+    static let table = Table.semaphores
+
+    struct Run: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Run a command while holding permits (the default subcommand).",
+            discussion: runDiscussion)
+        @Argument(help: "The semaphore.") var name: String
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
+        var owner: String?
+        @Option(help: "The number of permits.") var permits = 1
+        @OptionGroup var options: LockedCommandOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws { try options.check() }
+
+        func run() throws {
+            let query = queryItems(
+                ("owner", owner ?? LockedCommandOptions.defaultOwner), ("permits", "\(permits)"))
+            try LockedCommandRunner.run(.semaphore, name, query: query, options, connection)
+        }
+    }
+
+    struct Acquire: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Acquire permits and print the token.")
+        @Argument(help: "The semaphore.") var name: String
+        @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
+        var owner: String?
+        @Option(help: "The number of permits.") var permits = 1
+        @OptionGroup var options: AcquireOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query =
+                queryItems(("owner", owner ?? LockedCommandOptions.defaultOwner), ("permits", "\(permits)"))
+                + options.query
+            try acquireAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/semaphores", name, "/acquire"), query: query),
+                options, connection)
+        }
+    }
+
+    struct Configure: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create a semaphore, or change its number of permits.")
+        @Argument(help: "The semaphore.") var name: String
+        @Option(help: "The number of permits.") var permits: Int
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(
+                ParleyRequest(
+                    "PUT", ParleyRequest.path("/semaphores", name), query: [("permits", "\(permits)")]),
+                connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a semaphore; its holders lose their permits.")
+        @Argument(help: "The semaphore.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/semaphores", name)), connection)
+        }
+    }
+}
+
+// MARK: Shared subcommands
+
+/// The command for one kind of lock. Elections and semaphores are kinds of lock.
+protocol LockKindSubcommand: ParsableCommand {
+    static var kind: LockKind { get }
+    /// The kind's name in help texts.
+    static var noun: String { get }
+    /// The table layout for listing locks of this kind.
+    static var table: Table { get }
+    /// The name of the subcommand and the endpoint that release the lock.
+    static var release: String { get }
+}
+
+extension LockKindSubcommand {
+    static var release: String { "release" }
+}
+
+/// Renews a lock of any kind.
+struct RenewLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "renew", abstract: "Renew the \(Parent.noun), restarting its TTL.")
+    }
+    @OptionGroup var held: HeldLockArguments
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+    func run() throws { try sendAndPrint(held.request(Parent.kind, "/renew"), connection) }
+}
+
+/// Releases a lock of any kind.
+struct ReleaseLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: Parent.release, abstract: "Release the \(Parent.noun) before it expires.")
+    }
+    @OptionGroup var held: HeldLockArguments
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+    func run() throws { try sendAndPrint(held.request(Parent.kind, "/" + Parent.release), connection) }
+}
+
+/// Shows one lock, or all locks of a kind.
+struct ShowLocksSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(commandName: "show", abstract: "Show one \(Parent.noun), or all of them.")
+    }
+    @Argument(help: "The \(Parent.noun).") var name: String?
+    @OptionGroup var output: TableOptions
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+    func run() throws {
+        if let name {
+            return try sendAndPrint(
+                ParleyRequest("GET", ParleyRequest.path(Parent.kind.path, name)), connection)
+        }
+        try list(ParleyRequest("GET", Parent.kind.path), as: Parent.table, output, connection)
+    }
+}
+
+/// Watches a lock or an election.
+struct WatchLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
+    static var configuration: CommandConfiguration {
+        CommandConfiguration(
+            commandName: "watch",
+            abstract: "Print the \(Parent.noun)'s state now and after each change, one line each.",
+            discussion: watchDiscussion)
+    }
+    @Argument(help: "The \(Parent.noun).") var name: String
+    @Option(help: ArgumentHelp("Exit after this many states.", valueName: "number")) var max: Int?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+    func validate() throws { try validateMaxStates(max) }
+    func run() throws { try watchLockState(Parent.kind, name, max, connection) }
+}
+
+/// The options that describe a candidate.
+struct CandidateOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("The candidate's name. (default: host:pid:random)", valueName: "text"))
+    var candidate: String?
+    @Option(help: ArgumentHelp("The value to publish as the leader.", valueName: "text"))
+    var value: String?
+    @Option(help: "Candidates with a higher priority are elected first.") var priority: Int?
+
+    var query: [(name: String, value: String?)] {
+        queryItems(
+            ("candidate", candidate ?? LockedCommandOptions.defaultOwner), ("value", value),
+            ("priority", priority.map { "\($0)" }))
+    }
+}
+
+/// The options for acquiring a lock of any kind.
+struct AcquireOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("How long to hold it without renewal.", valueName: "time")) var ttl:
+        DurationArgument?
+    @Option(help: ArgumentHelp("Hold it until this lease ends.", valueName: "id")) var lease: String?
+    @Option(help: ArgumentHelp("How long to wait to acquire it.", valueName: "time")) var wait:
+        DurationArgument?
+
+    var query: [(name: String, value: String?)] {
+        durationQueryItems(("ttl", ttl), ("wait", wait)) + queryItems(("lease", lease))
+    }
+
+    func validate() throws {
+        guard ttl == nil || lease == nil else {
+            throw ValidationError("--ttl and --lease exclude each other")
+        }
+    }
+}
+
+/// The arguments that identify a held lock.
+struct HeldLockArguments: ParsableArguments {
+    @Argument(help: "The name.") var name: String
+    @Option(help: "The token that was returned when it was acquired.") var token: UInt64
+
+    func request(_ kind: LockKind, _ action: String, method: String = "POST") -> ParleyRequest {
+        ParleyRequest(method, ParleyRequest.path(kind.path, name, action), query: [("token", "\(token)")])
+    }
+}
+
+/// Acquires a lock and prints its token or the node's response. Exits with 75 if it was not acquired in time.
+private func acquireAndPrint(_ request: ParleyRequest, _ options: AcquireOptions, _ connection: ClientOptions)
+    throws(CommandFailure)
+{
+    var client = try connection.client(waiting: options.wait?.span ?? .zero)
+    let response = try withClientErrors { () throws(ClientError) in try client.perform(request) }
+    if response.status == 409 { throw CommandFailure(.notAcquired, "\(Problem(response))") }
+    guard response.status == 200 else { throw CommandFailure(.refused(Problem(response))) }
+    if connection.json { return printResponse(response.body) }
+    let json = try withClientErrors { () throws(ClientError) in try response.json() }
+    Terminal.line("\(json.number("token") ?? 0)")
+}

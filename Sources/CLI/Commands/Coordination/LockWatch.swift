@@ -1,0 +1,38 @@
+// Code shared by `parley lock watch` and `parley elect watch`.
+
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+let watchDiscussion = """
+    Each line is the current state as JSON. If a node fails, the watch resumes at the next endpoint with \
+    the state at that time: intermediate states may be skipped, but the latest is always printed. It \
+    reconnects until it is stopped, and exits with 5 only if no node responds at the start.
+    """
+
+/// Rejects a `--max` below 1.
+func validateMaxStates(_ limit: Int?) throws {
+    if let limit, limit < 1 { throw ValidationError("--max \(limit): it must be at least 1") }
+}
+
+/// Prints the states of a lock or an election as they change.
+func watchLockState(
+    _ kind: LockKind, _ name: String, _ limit: Int?, _ connection: ClientOptions
+) throws {
+    let client = try connection.client()
+    let stream = ChangeStream(statesOf: kind, name, endpoints: client.endpoints, timeout: client.timeout)
+    var remaining = limit ?? .max
+    var last: [UInt8] = []
+    try withClientErrors { () throws(ClientError) in
+        try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
+            // Skip heartbeats, and an unchanged state at the start of a new stream.
+            guard line.json["name"] != nil, line.bytes != last else { return true }
+            last = line.bytes
+            Terminal.write(line.bytes + [10])
+            remaining -= 1
+            return remaining > 0
+        }
+    }
+}

@@ -1,0 +1,182 @@
+// Runs a command while holding a lock, an election's leadership or semaphore permits.
+//
+// The lock is attached to a dedicated lease, whose renewals fail over. It therefore survives the failure of
+// any node, and expires with the lease if this program is killed.
+
+import ArgumentParser
+import CLISupport
+import Glibc
+import ParleyClient
+import Platform
+import Primitives
+
+/// The options of the commands that run a program under a lock.
+struct LockedCommandOptions: ParsableArguments {
+    @Option(help: ArgumentHelp("How long it stays held after this program is killed.", valueName: "time"))
+    var ttl = DurationArgument(.seconds(15))
+    @Option(
+        help: ArgumentHelp("How long to wait to acquire it. (default: until acquired)", valueName: "time"))
+    var wait: DurationArgument?
+    @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
+    var grace = DurationArgument(.seconds(5))
+    @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
+
+    func check() throws {
+        guard !command.isEmpty else { throw ValidationError("there is no command after --") }
+        guard ttl.span >= .seconds(1), ttl.span <= .seconds(86_400) else {
+            throw ValidationError("--ttl must be from 1s to 24h")
+        }
+        if let wait, wait.span > .seconds(86_400) { throw ValidationError("--wait must be at most 24h") }
+        guard grace.span <= .seconds(3_600) else { throw ValidationError("--grace must be at most 1h") }
+    }
+
+    /// The default owner name. It has a random suffix, because containers can share a host name and a process
+    /// ID.
+    static let defaultOwner: String = {
+        var name = [CChar](repeating: 0, count: 256)
+        gethostname(&name, name.count - 1)
+        let host = String(decoding: name.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+        let suffix = hexadecimal(UInt64.random(in: 0 ... .max), digits: 16).prefix(8)
+        return "\(host):\(getpid()):\(suffix)"
+    }()
+}
+
+/// Acquires a lock, runs a command while holding it, and releases it.
+struct LockedCommandRunner: ~Copyable {
+    private let kind: LockKind
+    private let name: String
+    private let query: [(name: String, value: String?)]
+    private let options: LockedCommandOptions
+    private var keepAlive: KeepAlive
+    private let reaper: ProcessReaper
+    /// Sends the acquire requests. Its short timeout leaves time to renew the lease and to handle signals.
+    private var acquireClient: ClusterClient<CurlTransport>
+
+    /// Slightly longer than `--ttl`, so that if this program is killed, its command stops before the lease
+    /// expires.
+    private var leaseTimeToLive: Instant.TimeAmount { min(options.ttl.span + .seconds(1), .seconds(86_400)) }
+
+    /// The environment variable that passes the lock's name to the command.
+    private var variable: String {
+        switch kind {
+        case .lock: "PARLEY_LOCK"
+        case .election: "PARLEY_ELECTION"
+        case .semaphore: "PARLEY_SEMAPHORE"
+        }
+    }
+
+    /// Returns the value of the `Parley-Fence` header for this token.
+    private func fence(_ token: UInt64) -> String {
+        let encoded = percentEncoded(name.rawBytes)
+        return switch kind {
+        case .lock: "\(encoded)=\(token)"
+        case .election: "elections/\(encoded)=\(token)"
+        case .semaphore: "semaphores/\(encoded)=\(token)"
+        }
+    }
+
+    /// Acquires the lock, runs the command, and throws its exit code unless it is 0. `query` holds additional
+    /// parameters of the acquire request.
+    static func run(
+        _ kind: LockKind, _ name: String, query: [(name: String, value: String?)],
+        _ options: LockedCommandOptions,
+        _ connection: ClientOptions
+    ) throws {
+        let keepAlive = try KeepAlive(try connection.client(), timeToLive: options.ttl.span)
+        var run = LockedCommandRunner(kind, name, query, options, keepAlive, try startReaper())
+        let code = try run.run()
+        if code != 0 { throw ExitCode(code) }
+    }
+
+    private init(
+        _ kind: LockKind, _ name: String, _ query: [(name: String, value: String?)],
+        _ options: LockedCommandOptions, _ keepAlive: consuming KeepAlive, _ reaper: ProcessReaper
+    ) {
+        (self.kind, self.name, self.query, self.options) = (kind, name, query, options)
+        let timeout = min(
+            Instant.TimeAmount.milliseconds(Int(options.ttl.span.milliseconds / 3)), .seconds(2))
+        acquireClient = ClusterClient(
+            endpoints: keepAlive.client.endpoints, timeout: timeout, transport: CurlTransport())
+        self.keepAlive = keepAlive
+        self.reaper = reaper
+    }
+
+    private mutating func run() throws -> Int32 {
+        let requestedAt = Clock.now()
+        let leaseOptions = LeaseOptions(timeToLive: leaseTimeToLive, name: "\(variable) \(name)")
+        let lease = try withClientErrors { () throws(ClientError) in try keepAlive.client.grant(leaseOptions)
+        }.id
+        keepAlive.begin(since: requestedAt)
+        let token: UInt64
+        do {
+            switch try acquire(under: lease) {
+            case .token(let acquired): token = acquired
+            case .signal(let number):
+                release(lease)
+                return 128 + number
+            }
+            // The response may have been delayed, so confirm that the lock is still held.
+            try keepAlive.renewIfDue(isDue: true) { [kind, name] client throws(ClientError) in
+                try client.renew(kind, name, token: token)
+            }
+        } catch {
+            release(lease)
+            throw error
+        }
+        let environment = ChildEnvironment(
+            [(variable, name), ("PARLEY_FENCE", fence(token))], fencingToken: token,
+            endpoints: acquireClient.endpoints)
+        let end = keepAlive.run(
+            options.command, environment: environment, grace: options.grace.span, reaper: reaper,
+            keeping: name
+        ) { [kind, name] client throws(ClientError) in try client.renew(kind, name, token: token) }
+        guard case .exited(let code) = end else {
+            throw CommandFailure(.lost, "\(name) was lost, and the command stopped")
+        }
+        release(lease)
+        return code
+    }
+
+    private enum Acquisition {
+        case token(UInt64)
+        case signal(Int32)
+    }
+
+    private mutating func acquire(under lease: String) throws -> Acquisition {
+        let key = "run-" + String(UInt64.random(in: .min ... .max), radix: 36) + "-\(getpid())"
+        let wait = options.wait?.span ?? .seconds(86_400)
+        let query = query + [("lease", lease), ("wait", "\(wait.milliseconds)ms")]
+        var index = 0
+        while true {
+            let startedAt = Clock.now()
+            let endpoint = acquireClient.endpoints[index]
+            let response = try withClientErrors { () throws(ClientError) in
+                try acquireClient.acquire(kind, name, query: query, idempotencyKey: key, at: endpoint)
+            }
+            switch response {
+            case .held(let token, _): return .token(token)
+            case .inVain(let problem):
+                throw CommandFailure(.notAcquired, "\(name) is not available: \(problem)")
+            case .open(let reason):
+                index = (index + 1) % acquireClient.endpoints.count
+                if let number = keepAlive.stopSignal() { return .signal(number) }
+                guard Clock.now() < keepAlive.validUntil else { throw CommandFailure(.unavailable, reason) }
+                let next = startedAt + .milliseconds(100)
+                if Clock.now() < next { keepAlive.pause(until: next) }
+            }
+            try keepAlive.renewIfDue { client throws(ClientError) in _ = try client.renew(lease: lease) }
+        }
+    }
+
+    /// Revokes the lease, which releases the lock. If that fails, the lease expires.
+    private mutating func release(_ lease: String) {
+        do throws(ClientError) {
+            _ = try keepAlive.client.revoke(lease: lease)
+        } catch {
+            let ttl = DurationArgument(leaseTimeToLive).defaultValueDescription
+            let text =
+                "parley: \(name) will be released when its lease expires, in at most \(ttl): \(error)\n"
+            Terminal.write(text, to: STDERR_FILENO)
+        }
+    }
+}

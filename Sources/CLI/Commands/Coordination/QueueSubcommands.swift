@@ -1,0 +1,210 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+struct QueueSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "queue",
+        abstract: "Send and receive messages through a queue.",
+        discussion: """
+              parley queue send mail hello
+              parley queue receive mail --wait 20s    # the message; its receipt to stderr
+              parley queue ack mail 2k-3z
+              parley queue set jobs --max-attempts 5 --dead-letter dead --order priority
+            """,
+        subcommands: [
+            Send.self, Receive.self, Acknowledge.self, Nack.self, Extend.self, Show.self, Peek.self,
+            Configure.self, Purge.self, Remove.self,
+        ])
+
+    struct Send: ParsableCommand, AcceptsRawBytes {
+        static let configuration = CommandConfiguration(
+            abstract: "Enqueue a message, creating the queue if needed.")
+        @Argument(help: "The queue.") var queue: String
+        @Argument(help: "The message; - for standard input.") var message: String
+        @Option(help: "0 to 255; higher values are delivered first in a priority queue.") var priority: UInt8?
+        @Option(help: ArgumentHelp("Delay the delivery by this time.", valueName: "time")) var delay:
+            DurationArgument?
+        @Option(help: ArgumentHelp("Drop the message after this time.", valueName: "time")) var ttl:
+            DurationArgument?
+        @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var query = durationQueryItems(("delay", delay), ("ttl", ttl))
+            if let priority { query.append(("priority", "\(priority)")) }
+            if let dedupe { query.append(("dedupe", dedupe)) }
+            try sendAndPrint(
+                ParleyRequest(
+                    "POST", ParleyRequest.path("/queues", queue), query: query,
+                    headers: [("Content-Type", "application/octet-stream")],
+                    body: try readArgument(message, limit: 1 << 20)), connection)
+        }
+    }
+
+    struct Receive: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Receive a message.",
+            discussion: """
+                Prints the message unchanged, and `receipt …` to standard error. With --max or --json, \
+                prints the node's response. Exits with 3 if there is no message.
+                """)
+        @Argument(help: "The queue.") var queue: String
+        @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "time")) var wait:
+            DurationArgument?
+        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
+        var visibility: DurationArgument?
+        @Option(help: "The maximum number of messages.") var max: Int?
+        @Option(help: "The consumer's name.") var consumer: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var query = durationQueryItems(("wait", wait), ("visibility", visibility))
+            if let max { query.append(("max", "\(max)")) }
+            if let consumer { query.append(("consumer", consumer)) }
+            let isJSON = connection.json || max != nil
+            let request = ParleyRequest(
+                "POST", ParleyRequest.path("/queues", queue, "/receive"), query: query,
+                headers: isJSON ? [("Accept", "application/json")] : [])
+            var client = try connection.client(waiting: wait?.span ?? .zero)
+            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            if response.status == 204 { throw CommandFailure(.notFound, "no message in '\(queue)'") }
+            if isJSON { return printResponse(response.body) }
+            Terminal.write(response.body)
+            Terminal.write("receipt \(response.header("parley-receipt") ?? "")\n", to: STDERR_FILENO)
+        }
+    }
+
+    struct Acknowledge: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "ack", abstract: "Acknowledge a message, which deletes it.")
+        @Argument(help: "The queue.") var queue: String
+        @Argument(help: "The receipt that receive printed.") var receipt: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query: [(name: String, value: String?)] = [("receipt", receipt)]
+            try sendAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/ack"), query: query), connection)
+        }
+    }
+
+    struct Nack: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "nack", abstract: "Return a message to the queue for redelivery.")
+        @Argument(help: "The queue.") var queue: String
+        @Argument(help: "The receipt that receive printed.") var receipt: String
+        @Option(help: ArgumentHelp("Delay the redelivery by this time.", valueName: "time")) var delay:
+            DurationArgument?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query = [("receipt", receipt)] + durationQueryItems(("delay", delay))
+            try sendAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/nack"), query: query), connection
+            )
+        }
+    }
+
+    struct Extend: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Extend a message's visibility timeout.")
+        @Argument(help: "The queue.") var queue: String
+        @Argument(help: "The receipt that receive printed.") var receipt: String
+        @Argument(help: ArgumentHelp("The new timeout, counted from now.", valueName: "time")) var visibility:
+            DurationArgument
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query = [("receipt", receipt)] + durationQueryItems(("visibility", visibility))
+            try sendAndPrint(
+                ParleyRequest("POST", ParleyRequest.path("/queues", queue, "/extend"), query: query),
+                connection)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a queue, or all of them.")
+        @Argument(help: "The queue.") var queue: String?
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            if let queue {
+                return try sendAndPrint(
+                    ParleyRequest("GET", ParleyRequest.path("/queues", queue)), connection)
+            }
+            try list(ParleyRequest("GET", "/queues"), as: .queues, output, connection)
+        }
+    }
+
+    struct Peek: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show the next messages without receiving them.")
+        @Argument(help: "The queue.") var queue: String
+        @Option(help: "The maximum number of messages.") var limit = 10
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query: [(name: String, value: String?)] = [("limit", "\(limit)")]
+            let request = ParleyRequest("GET", ParleyRequest.path("/queues", queue, "/peek"), query: query)
+            try list(request, as: .messages, output, connection)
+        }
+    }
+
+    struct Configure: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create or configure a queue; omitted settings get their defaults.")
+        @Argument(help: "The queue.") var queue: String
+        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
+        var visibility: DurationArgument?
+        @Option(help: ArgumentHelp("The deliveries before a message is dead-lettered.", valueName: "count"))
+        var maxAttempts: UInt64?
+        @Option(help: ArgumentHelp("The dead-letter queue.", valueName: "queue")) var deadLetter: String?
+        @Option(help: ArgumentHelp("The maximum number of messages.", valueName: "count")) var maxLength:
+            UInt64?
+        @Option(help: ArgumentHelp("Drop messages older than this.", valueName: "time")) var retention:
+            DurationArgument?
+        @Option(help: "fifo or priority.") var order: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            if let visibility { json.field("visibility_ms", visibility.span.milliseconds) }
+            if let maxAttempts { json.field("max_attempts", maxAttempts) }
+            if let deadLetter { json.field("dead_letter", deadLetter) }
+            if let maxLength { json.field("max_length", maxLength) }
+            if let retention { json.field("retention_ms", retention.span.milliseconds) }
+            if let order { json.field("order", order) }
+            json.endObject()
+            try sendAndPrint(.json("PUT", ParleyRequest.path("/queues", queue), json.take()), connection)
+        }
+    }
+
+    struct Purge: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Delete all messages of a queue.")
+        @Argument(help: "The queue.") var queue: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(
+                ParleyRequest("DELETE", ParleyRequest.path("/queues", queue, "/messages")), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a queue with all its messages.")
+        @Argument(help: "The queue.") var queue: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/queues", queue)), connection)
+        }
+    }
+}

@@ -1,0 +1,87 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+struct Export: ParsableCommand, AcceptsRawBytes {
+    static let configuration = CommandConfiguration(
+        abstract: "Export keys and values to a file that import can read.",
+        discussion: """
+              parley export backup.ndjson
+              parley export --prefix config/ | gzip >config.ndjson.gz
+
+            Writes one line of JSON for each key, all from the same revision. Keys with a lease include \
+            its remaining time, which import restores. The file appears once it is complete.
+            """)
+
+    @Argument(help: "The output file; - or omitted for standard output.") var file = "-"
+    @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix = ""
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var export = ExportRun(client: try connection.client(), prefix: prefix.rawBytes)
+        if OutputFile.isStandardOutput(file) {
+            FilePermissions.closeToOthers(descriptor: STDOUT_FILENO)
+            return try export.run { Terminal.write($0) }
+        }
+        let context = "cannot write \(Terminal.printable(file.rawBytes))"
+        var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(file) }
+        try export.run { bytes throws(CommandFailure) in
+            try withSystemErrors(context) { () throws(SystemError) in try output.write(bytes) }
+        }
+        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+        if connection.json {
+            printResponse(Array("{\"keys\":\(export.count),\"revision\":\(export.revision)}".utf8))
+        } else {
+            Terminal.line("\(export.count) keys as of revision \(export.revision)")
+        }
+    }
+}
+
+/// Reads all keys page by page, through any available node.
+private struct ExportRun {
+    /// The approximate size of each page.
+    private static let pageBytes = 4 << 20
+
+    var client: ClusterClient<CurlTransport>
+    let prefix: [UInt8]
+    private(set) var count = 0
+    private(set) var revision: Revision = .zero
+    private var progress = ProgressReporter()
+
+    init(client: ClusterClient<CurlTransport>, prefix: [UInt8]) {
+        self.client = client
+        self.prefix = prefix
+    }
+
+    mutating func run(_ write: ([UInt8]) throws(CommandFailure) -> Void) throws(CommandFailure) {
+        var (cursor, limit): (String?, Int) = (nil, 100)
+        var total: Int?
+        defer { progress.finish() }
+        repeat {
+            let page = try withClientErrors { () throws(ClientError) in
+                try client.list(prefix: prefix, limit: limit, cursor: cursor)
+            }
+            revision = page.revision ?? revision
+            var lines: [UInt8] = []
+            for row in page.rows { lines += row.serialized() + [10] }
+            count += page.rows.count
+            try write(lines)
+            // Count the keys only if progress is being shown.
+            if total == nil, progress.isDue { total = countAll() }
+            progress.show("exported", count, of: total, "keys")
+            cursor = page.items.isEmpty ? nil : page.next
+            limit = min(10_000, max(1, Self.pageBytes / max(1, page.body.count / max(1, page.rows.count))))
+        } while cursor != nil
+    }
+
+    /// Returns the number of keys, from a stale read; 0 if the request fails.
+    private mutating func countAll() -> Int {
+        let query = "?prefix=\(percentEncoded(prefix))&count&consistency=stale"
+        let response = try? client.sendChecked(ParleyRequest("GET", "/kv" + query)).json()
+        return Int(response?.number("count") ?? 0)
+    }
+}

@@ -1,0 +1,108 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct EventsSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "events",
+        abstract: "Publish, list and follow events that are gossiped to all nodes.",
+        discussion: """
+              parley events publish deploy v42
+              parley events list --topic deploy
+              parley events follow --topic deploy
+              parley events show 1-18f2a-7
+
+            Events spread from node to node without a leader or a quorum. They are kept in memory until \
+            they expire, and reach nodes that were unreachable at first.
+            """,
+        subcommands: [Publish.self, List.self, Follow.self, Show.self],
+        defaultSubcommand: List.self)
+
+    struct Publish: ParsableCommand, AcceptsRawBytes {
+        static let configuration = CommandConfiguration(abstract: "Publish an event; prints its id.")
+        @Argument(help: "The event's topic.") var topic: String
+        @Argument(help: "The event's body, up to 4 KiB; - for standard input.") var body = "-"
+        @Option(help: ArgumentHelp("How long the event is kept. (default: 1h)", valueName: "duration"))
+        var ttl: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var request = ParleyRequest("POST", "/events/\(percentEncoded(topic.rawBytes))")
+            if let ttl { request.query.append(("ttl", ttl)) }
+            request.body = try readArgument(body, limit: 4_096)
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the events that a node has.")
+        @Option(help: "Only events of this topic.") var topic: String?
+        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws { try list(eventsRequest(topic, after: after), as: .events, output, connection) }
+    }
+
+    struct Follow: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Print each event as it arrives, as a line of JSON.",
+            discussion: """
+                Without --after, starts with the events that the node has. If the node fails, the command \
+                continues at the next endpoint. Each node has its own order, so some events may then be \
+                repeated.
+                """)
+        @Option(help: "Only events of this topic.") var topic: String?
+        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
+        @Option(help: ArgumentHelp("Exit after this many events.", valueName: "number")) var max: Int?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func validate() throws {
+            if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
+        }
+
+        func run() throws {
+            var poller = try LongPoller(connection)
+            var last = after
+            var remaining = max ?? .max
+            while remaining > 0 {
+                // Fetch the existing events; if there are none, wait for the next one.
+                var request = eventsRequest(topic, after: last)
+                request.query.append(("max", "\(min(remaining, 100))"))
+                let body = try poller.poll(request).body
+                var events = (try? JSONValue(parsing: body))?["items"]?.elements ?? []
+                if events.isEmpty {
+                    request = eventsRequest(topic, after: last)
+                    request.query += [("max", "1"), ("wait", LongPoller.waitParameter)]
+                    let line = try poller.poll(request).body
+                    if let event = try? JSONValue(parsing: line), event["id"] != nil { events = [event] }
+                }
+                for event in events {
+                    Terminal.write(event.serialized(pretty: false) + [10])
+                    last = event["id"]?.string ?? last
+                    remaining -= 1
+                }
+            }
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show which nodes have an event. Query the node that published it.")
+        @Argument(help: "The event's id.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", "/events/\(percentEncoded(id.rawBytes))"), connection)
+        }
+    }
+}
+
+private func eventsRequest(_ topic: String?, after: String?) -> ParleyRequest {
+    var request = ParleyRequest("GET", "/events")
+    if let topic { request.query.append(("topic", topic)) }
+    if let after { request.query.append(("after", after)) }
+    return request
+}

@@ -1,0 +1,101 @@
+import ArgumentParser
+import ParleyClient
+
+struct ParticipantCommands: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "participant",
+        abstract: "Manage participants: named client processes that can receive messages.",
+        discussion: """
+              parley participant register a --ttl 1h
+              parley send a hello --from b
+              parley inbox a --wait 10s --take
+              parley participant state a '{"balance":100}'
+              parley participant state a
+              parley participant step a --state '{"balance":90}' --send b=10
+              parley participant snapshot
+
+            A participant's home is the node where it registered, which keeps its inbox and its state in \
+            memory. The participant expires with its lease unless it registers again in time.
+            """,
+        subcommands: [
+            ParticipantRegister.self, ParticipantList.self, ParticipantShow.self,
+            ParticipantStateSubcommand.self,
+            ParticipantStepSubcommand.self, ParticipantSnapshot.self, ParticipantRemove.self,
+        ])
+}
+
+struct ParticipantRegister: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "register", abstract: "Register a participant, or renew its registration.")
+
+    @Argument(help: "The participant's name.") var name: String
+    @Option(
+        help: ArgumentHelp(
+            "How long the registration lasts without renewal. (default: 30s)", valueName: "time"))
+    var ttl: String?
+    @Flag(help: "If it is already registered, move its home to the node that is contacted.") var move = false
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        var request = ParleyRequest("PUT", ParleyRequest.path("/participants", name))
+        if let ttl { request.query.append(("ttl", ttl)) }
+        if move { request.query.append(("move", nil)) }
+        try sendAndPrint(request, connection)
+    }
+}
+
+struct ParticipantList: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the registered participants.")
+
+    @OptionGroup var page: PageOptions
+    @OptionGroup var output: TableOptions
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try list(ParleyRequest("GET", "/participants"), as: .participants, output, connection, page: page)
+    }
+}
+
+struct ParticipantShow: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show a participant's home node and lease.")
+
+    @Argument(help: "The participant's name.") var name: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/participants", name)), connection)
+    }
+}
+
+struct ParticipantStateSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "state", abstract: "Show or set a participant's state.")
+
+    @Argument(help: "The participant's name.") var name: String
+    @Argument(help: "The new state, as JSON of up to 64 KiB; omit it to show the current state.") var state:
+        String?
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        guard let state else {
+            return try sendAndPrint(
+                ParleyRequest("GET", ParleyRequest.path("/participants", name, "/state")), connection)
+        }
+        try sendAndPrint(
+            .json("PUT", ParleyRequest.path("/participants", name, "/state"), state.rawBytes), connection)
+    }
+}
+
+struct ParticipantRemove: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove", abstract: "Remove a participant, with its inbox and its state.")
+
+    @Argument(help: "The participant's name.") var name: String
+    @OptionGroup(title: "Connection") var connection: ClientOptions
+
+    func run() throws {
+        try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/participants", name)), connection)
+    }
+}

@@ -1,0 +1,90 @@
+import CLISupport
+import Glibc
+import Platform
+import Primitives
+
+/// A command that runs while a lock or claim is held. If that is lost, the command gets SIGTERM, and SIGKILL
+/// after the grace period.
+///
+/// If the command is stopped or killed, its descendants are terminated too. If it exits by itself, its
+/// background processes keep running.
+struct SupervisedCommand {
+    private let reaper: ProcessReaper
+    private let number: Int32
+    private var descendants: ProcessTree
+    private let process: pid_t
+    /// The target of signals: the command's process group if it has its own, otherwise its process.
+    private let target: pid_t
+    /// When to send SIGKILL. The caller must poll the command at that time.
+    private(set) var killAt = Instant.never
+    /// Whether ``stop(after:)`` has been called.
+    private(set) var isStopping = false
+    private var wasSignaled = false
+
+    /// Starts a command, which is looked up in `PATH`. `connect` sets up its file descriptors.
+    init(
+        _ arguments: [String], environment: ChildEnvironment, hasOwnGroup: Bool,
+        reaper: ProcessReaper, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }
+    ) throws(SystemError) {
+        self.reaper = reaper
+        let marker: String
+        (number, marker) = try reaper.registerCommand()
+        // Commands can be nested, so append this marker to the inherited ones.
+        var environment = environment
+        environment.set(ProcessTree.variable, (Environment.process[ProcessTree.variable] ?? "") + marker)
+        do throws(SystemError) {
+            process = try Spawn.start(
+                arguments[0], arguments, environment: environment.lines(), searchesPath: true,
+                hasOwnGroup: hasOwnGroup, connect: connect)
+        } catch {
+            reaper.commandExited(number)
+            throw error
+        }
+        reaper.commandStarted(number, process)
+        descendants = ProcessTree([(process, marker)])
+        target = hasOwnGroup ? -process : process
+    }
+
+    /// Forwards a signal, unless the command has already received it.
+    mutating func forward(_ number: Int32, wasDelivered: Bool = false) {
+        // Many programs treat SIGHUP as a request to reload their configuration.
+        if number != SIGHUP {
+            wasSignaled = true
+            descendants.recordDescendants()
+        }
+        if !wasDelivered { kill(target, number) }
+    }
+
+    /// Sends SIGTERM, and schedules SIGKILL after `grace`.
+    mutating func stop(after grace: Instant.TimeAmount) {
+        isStopping = true
+        killAt = Clock.now() + grace
+        forward(SIGTERM)
+    }
+
+    /// Returns the termination status, once. Returns nil while the command runs, unless `waits` is set.
+    mutating func poll(waits: Bool = false) -> TerminationStatus? {
+        if let termination = TerminationStatus.reap(at: process, waits: waits) {
+            var wasKilled = false
+            if case .killed = termination { wasKilled = true }
+            if wasSignaled || wasKilled { descendants.terminate() }
+            reaper.commandExited(number)
+            return termination
+        }
+        if Clock.now() >= killAt {
+            kill(target, SIGKILL)
+            killAt = .never
+        }
+        return nil
+    }
+}
+
+/// Starts the ``ProcessReaper``.
+func startReaper() throws(CommandFailure) -> ProcessReaper {
+    try withSystemErrors("cannot start a process") { () throws(SystemError) in try ProcessReaper() }
+}
+
+extension SystemError {
+    /// The exit code that a shell uses when it can't start a command.
+    var shellExitCode: Int32 { code == ENOENT ? 127 : 126 }
+}

@@ -1,0 +1,332 @@
+import ArgumentParser
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Primitives
+
+struct TaskSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "task",
+        abstract: "Add tasks for workers and track their progress.",
+        discussion: """
+              parley task add thumb '{"f":"a.png"}' --max-attempts 5
+              parley task wait t-7                             # prints its result
+              parley task batch - <tasks.json          # they may depend on each other
+              parley task list --state failed
+
+            To run a command for each task, use parley worker. To process tasks manually:
+              parley task claim --worker w1 --kinds thumb --wait 1m
+              parley task complete t-7 --token 9 done
+            """,
+        subcommands: [
+            Add.self, Batch.self, List.self, Show.self, Wait.self, Cancel.self, Claim.self, Heartbeat.self,
+            Complete.self, Fail.self, Release.self,
+        ])
+
+    /// A task's options other than its kind and payload.
+    struct TaskOptions: ParsableArguments {
+        @Option(help: ArgumentHelp("The labels that a worker must have.", valueName: "label,…")) var labels:
+            String?
+        @Option(help: "0 to 255; higher values run first.") var priority: UInt8?
+        @Option(help: ArgumentHelp("The maximum number of attempts. (default: 3)", valueName: "count"))
+        var maxAttempts: Int?
+        @Option(
+            help: ArgumentHelp(
+                "How long a claim lasts without a heartbeat. (default: 30s)", valueName: "time"))
+        var claimTime: DurationArgument?
+        @Option(help: ArgumentHelp("Delay the task by this time.", valueName: "time")) var delay:
+            DurationArgument?
+
+        func write(to json: inout JSONWriter) {
+            if let labels { json.list("labels", labels) }
+            if let priority { json.field("priority", UInt64(priority)) }
+            if let maxAttempts { json.field("max_attempts", maxAttempts) }
+            if let claimTime { json.field("timeout_ms", claimTime.span.milliseconds) }
+            if let delay { json.field("delay_ms", delay.span.milliseconds) }
+        }
+    }
+
+    /// A task's kind and payload.
+    struct TaskArguments: ParsableArguments {
+        @Argument(help: "The task's kind.") var kind: String
+        @Argument(help: "The payload, as JSON; - for standard input.") var payload: String?
+
+        func write(to json: inout JSONWriter) throws {
+            json.field("kind", kind)
+            guard let payload else { return }
+            let bytes = try readJSONArgument(payload)
+            // The payload is embedded in the request unchanged.
+            guard (try? JSONValue(parsing: bytes)) != nil else {
+                throw ValidationError(
+                    "the payload must be JSON: put text in quotation marks, as in '\"text\"'")
+            }
+            json.name("payload")
+            json.raw(bytes)
+        }
+    }
+
+    struct Add: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Add a task.")
+        @OptionGroup var work: TaskArguments
+        @OptionGroup var terms: TaskOptions
+        @Option(help: ArgumentHelp("The tasks that must complete first.", valueName: "id,…")) var after:
+            String?
+        @Option(help: ArgumentHelp("The earliest start, such as 2026-11-23T10:00:00Z.", valueName: "time"))
+        var at: String?
+        @Option(help: ArgumentHelp("A deduplication id.", valueName: "id")) var dedupe: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            try work.write(to: &json)
+            terms.write(to: &json)
+            if let after { json.list("after", after) }
+            if let at { json.field("run_at", at) }
+            if let dedupe { json.field("dedupe", dedupe) }
+            json.endObject()
+            try sendAndPrint(.json("POST", "/tasks", json.take()), connection)
+        }
+    }
+
+    struct Batch: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Add several tasks atomically; they may depend on each other by name.")
+        @Argument(help: "The body of POST /tasks; - for standard input.") var tasks: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(.json("POST", "/tasks", try readJSONArgument(tasks)), connection)
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List tasks, the oldest first.")
+        @Option(help: "waiting, ready, claimed, completed, failed or cancelled.") var state: String?
+        @Option(help: "Only tasks of this kind.") var kind: String?
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            let request = ParleyRequest("GET", "/tasks", query: queryItems(("state", state), ("kind", kind)))
+            try list(request, as: .tasks, output, connection, page: page)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a task.")
+        @Argument(help: "The task's id.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/tasks", id)), connection)
+        }
+    }
+
+    struct Wait: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Wait until a task is finished, and print its result.",
+            discussion: "Exits with 1 if the task failed or was cancelled, and with 75 on a timeout.")
+        @Argument(help: "The task's id.") var id: String
+        @Option(help: ArgumentHelp("How long to wait. (default: until it finishes)", valueName: "time"))
+        var wait: DurationArgument?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var poller = try LongPoller(connection)
+            let end = wait.map { ContinuousClock.now + .milliseconds($0.span.milliseconds) }
+            while true {
+                let remaining = end.map { max(0, ($0 - ContinuousClock.now) / .milliseconds(1)) } ?? .infinity
+                let part = Int(min(remaining, Double(LongPoller.wait.milliseconds)))
+                let request = ParleyRequest(
+                    "GET", ParleyRequest.path("/tasks", id), query: [("wait", "\(part)ms")])
+                let response = try poller.poll(request, until: end)
+                let json = try withClientErrors { () throws(ClientError) in try response.json() }
+                let state = json.text("state") ?? ""
+                switch state {
+                case "completed":
+                    if connection.json { return printResponse(response.body) }
+                    return Terminal.write(json.bytes("result") ?? [])
+                case "failed", "cancelled":
+                    if connection.json { printResponse(response.body) }
+                    let reason = json.bytes("reason").map { ": " + Terminal.printable($0) } ?? ""
+                    throw CommandFailure(.failure, "\(id) is \(state)\(reason)")
+                default:
+                    if remaining <= 0 { throw CommandFailure(.notAcquired, "\(id) is still \(state)") }
+                }
+            }
+        }
+    }
+
+    struct Cancel: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Cancel a task, even if it is claimed.")
+        @Argument(help: "The task's id.") var id: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/tasks", id)), connection)
+        }
+    }
+
+    struct Claim: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Claim one or more tasks.", discussion: "Exits with 3 if no task is available.")
+        @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
+        @Option(help: ArgumentHelp("Tasks of these kinds. (default: all)", valueName: "kind,…"))
+        var kinds: String?
+        @Option(help: ArgumentHelp("The maximum number of tasks.", valueName: "count")) var max: Int?
+        @Option(help: ArgumentHelp("How long to wait for a task.", valueName: "time")) var wait:
+            DurationArgument?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            let query =
+                queryItems(
+                    ("worker", worker ?? LockedCommandOptions.defaultOwner), ("kinds", kinds),
+                    ("max", max.map { "\($0)" })
+                )
+                + durationQueryItems(("wait", wait))
+            var client = try connection.client(waiting: wait?.span ?? .zero)
+            let request = ParleyRequest("POST", "/tasks/claim", query: query)
+            let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+            if response.status == 204 { throw CommandFailure(.notFound, "no task is available") }
+            printResponse(response.body)
+        }
+    }
+
+    /// The arguments that identify a claimed task.
+    struct ClaimedTaskArguments: ParsableArguments {
+        @Argument(help: "The task's id.") var id: String
+        @Option(help: "The token that claim printed.") var token: UInt64
+
+        func request(_ action: String, _ query: [(name: String, value: String?)] = []) -> ParleyRequest {
+            ParleyRequest(
+                "POST", ParleyRequest.path("/tasks", id, action), query: [("token", "\(token)")] + query)
+        }
+    }
+
+    struct Heartbeat: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Renew a claim, and optionally report progress.")
+        @OptionGroup var task: ClaimedTaskArguments
+        @Argument(help: "The task's progress.") var progress: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            var request = task.request(progress == nil ? "/heartbeat" : "/progress")
+            request.body = progress.map(\.rawBytes)
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct Complete: ParsableCommand, AcceptsRawBytes {
+        static let configuration = CommandConfiguration(abstract: "Complete a task.")
+        @OptionGroup var task: ClaimedTaskArguments
+        @Argument(help: "The result; - for standard input.") var result: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            var request = task.request("/complete")
+            request.body = try result.map { try readArgument($0) }
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct Fail: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Report that a task failed; it is retried later.")
+        @OptionGroup var task: ClaimedTaskArguments
+        @Argument(help: "The reason.") var reason: String?
+        @Flag(help: "Do not retry the task.") var final = false
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            var request = task.request("/fail", final ? [("final", nil)] : [])
+            request.body = reason.map(\.rawBytes)
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct Release: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Release a task without counting an attempt.")
+        @OptionGroup var task: ClaimedTaskArguments
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws { try sendAndPrint(task.request("/release"), connection) }
+    }
+}
+
+struct ScheduleSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "schedule",
+        abstract: "Add tasks on a cron schedule.",
+        discussion: """
+              parley schedule set nightly '30 4 * * *' backup '{"keep":7}' --skip-overlap
+              parley schedule show nightly
+
+            Five fields as in crontab(5), in UTC: minute, hour, day of month, month, day of week; or \
+            @hourly, @daily, @weekly, @monthly, @yearly.
+            """,
+        subcommands: [Configure.self, List.self, Show.self, Remove.self])
+
+    struct Configure: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Create or update a schedule.")
+        @Argument(help: "The schedule.") var name: String
+        @Argument(help: "The cron expression, such as '*/5 * * * *'.") var cron: String
+        @OptionGroup var work: TaskSubcommand.TaskArguments
+        @OptionGroup var terms: TaskSubcommand.TaskOptions
+        @Flag(help: "Skip a run while the previous task is unfinished.") var skipOverlap = false
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+
+        func run() throws {
+            var json = JSONWriter()
+            json.beginObject()
+            json.field("cron", cron)
+            if skipOverlap { json.field("overlap", "skip") }
+            json.name("task")
+            json.beginObject()
+            try work.write(to: &json)
+            terms.write(to: &json)
+            json.endObject()
+            json.endObject()
+            try sendAndPrint(.json("PUT", ParleyRequest.path("/schedules", name), json.take()), connection)
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the schedules.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/schedules"), as: .schedules, output, connection, page: page)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Show a schedule, its next run and its last task.")
+        @Argument(help: "The schedule.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/schedules", name)), connection)
+        }
+    }
+
+    struct Remove: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "delete", abstract: "Delete a schedule, but keep the tasks that it added.")
+        @Argument(help: "The schedule.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/schedules", name)), connection)
+        }
+    }
+}
+
+extension JSONWriter {
+    /// Writes a comma-separated list as an array.
+    fileprivate mutating func list(_ name: String, _ text: String) {
+        self.name(name)
+        beginArray()
+        for part in text.split(separator: ",") { string(String(part)) }
+        endArray()
+    }
+}

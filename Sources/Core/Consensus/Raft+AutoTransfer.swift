@@ -1,0 +1,68 @@
+import Primitives
+
+// A node whose disk is full or unresponsive should not lead. It tries to transfer leadership to each peer in
+// turn, and lets its peers campaign first. It still leads if none of them does. A leader whose link is
+// saturated also transfers leadership.
+
+extension Raft {
+    /// Records whether storage is degraded.
+    mutating func setStorageDegraded(_ isStorageDegraded: Bool, at now: Instant, into effects: inout [Effect])
+    {
+        guard isStorageDegraded != self.isStorageDegraded else { return }
+        self.isStorageDegraded = isStorageDegraded
+        hasDeferredCampaign = false
+        leadership?.failedTransferees = []
+        leadership?.isLastResort = false
+        leadership?.nextAutoTransfer = now
+        transferIfDegraded(at: now, into: &effects)
+    }
+
+    /// Starts a transfer to the next eligible peer if this leader's storage is degraded.
+    mutating func transferIfDegraded(at now: Instant, into effects: inout [Effect]) {
+        guard isStorageDegraded, let leadership, leadership.transfer == nil,
+            now >= leadership.nextAutoTransfer
+        else {
+            return
+        }
+        let transferee = bestSuccessor { peer in
+            peer.match >= commit && hasRecentContact(peer, at: now)
+                && !leadership.failedTransferees.contains(peer.id)
+        }
+        if let transferee { return transferLeadership(to: transferee, at: now, into: &effects) }
+        // Every peer has been tried or is unreachable.
+        let nextTry = now + options.electionTimeout.upperBound * 10
+        self.leadership?.isLastResort = true
+        self.leadership?.failedTransferees = []
+        self.leadership?.nextAutoTransfer = nextTry
+    }
+
+    private func hasRecentContact(_ peer: Progress, at now: Instant) -> Bool {
+        peer.lastContact.map { now - $0 < options.electionTimeout.upperBound } ?? false
+    }
+
+    /// Delays this node's campaign so that others go first, once per lost leader. Returns whether it did.
+    mutating func deferCampaign(at now: Instant) -> Bool {
+        guard isStorageDegraded, !hasDeferredCampaign, configuration.voters != [id] else { return false }
+        hasDeferredCampaign = true
+        electionDeadline = now + options.electionTimeout.upperBound * 2
+        return true
+    }
+
+    /// Transfers leadership because this leader's link is saturated, provided that the peers form a quorum
+    /// without it. The previous leader, which may have had the same problem, is chosen only if no other peer
+    /// has all committed entries. A cooldown keeps leadership from flapping when all links are slow.
+    mutating func handleLinkSaturated(at now: Instant, into effects: inout [Effect]) {
+        guard let leadership, leadership.transfer == nil, now >= saturationCooldownEnd else { return }
+        let peersFormQuorum = configuration.quorum.isReached { node in
+            leadership.peerIndex(of: node).map { hasRecentContact(leadership.peers[$0], at: now) } ?? false
+        }
+        func isEligible(_ peer: Progress) -> Bool {
+            peer.match >= commit && hasRecentContact(peer, at: now)
+                && !leadership.failedTransferees.contains(peer.id)
+        }
+        let transferee =
+            bestSuccessor { isEligible($0) && $0.id != predecessor } ?? bestSuccessor(among: isEligible)
+        guard peersFormQuorum, let transferee else { return }
+        transferLeadership(to: transferee, isUrgent: true, at: now, into: &effects)
+    }
+}

@@ -1,0 +1,64 @@
+package import Primitives
+
+/// The status of a node's scheduled backups.
+package struct BackupStats: DiagnosticCheck {
+    private let destination: String
+    private let interval: Instant.TimeAmount
+    /// The reason why the last backup failed, or nil if it succeeded.
+    private let failure: String?
+    /// The age of the last backup, or nil if none was written since the node started.
+    private let age: Instant.TimeAmount?
+    private let uptime: Instant.TimeAmount
+    /// The reason why expired backups could not be deleted, or nil if there was no failure.
+    private let retentionFailure: String?
+
+    package init(
+        destination: String, interval: Instant.TimeAmount, failure: String?, age: Instant.TimeAmount?,
+        uptime: Instant.TimeAmount,
+        retentionFailure: String? = nil
+    ) {
+        (self.destination, self.interval, self.failure) = (destination, interval, failure)
+        (self.age, self.uptime, self.retentionFailure) = (age, uptime, retentionFailure)
+    }
+
+    /// Whether the next backup is late by more than the time allowed for writing it.
+    package var isOverdue: Bool { (age ?? uptime) > interval + interval + .seconds(60) }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        writeFindings(reporter) + retentionFindings(reporter)
+    }
+
+    private func retentionFindings(_ reporter: ReportingNode) -> [Finding] {
+        guard let retentionFailure else { return [] }
+        return [
+            Finding(
+                .backupRetentionFailed, .notice,
+                "\(reporter.node) can't delete expired backups in \(destination): \(retentionFailure).",
+                on: [reporter.node], [Evidence("place", destination)],
+                effect: "Backups continue, and accumulate unless a lifecycle rule expires them.",
+                next: "journalctl -u parley | grep 'expired backups'  # on \(reporter.node)")
+        ]
+    }
+
+    private func writeFindings(_ reporter: ReportingNode) -> [Finding] {
+        let wait = age ?? uptime
+        guard failure != nil || isOverdue else { return [] }
+        let last =
+            age.map { "the last one is \(formatDuration($0)) old" } ?? "there has been none since it started"
+        let detail =
+            failure.map { "\(reporter.node) could not write a backup to \(destination): \($0); \(last)." }
+            ?? "\(reporter.node) should write a backup every \(formatDuration(interval)), but \(last)."
+        return [
+            Finding(
+                failure != nil ? .backupFailed : .backupOverdue, .warning, detail, on: [reporter.node],
+                since: reporter.ago(wait),
+                [
+                    Evidence("place", destination), Evidence("last_backup", age.map { reporter.ago($0) }),
+                    Evidence("interval_ms", interval),
+                ],
+                effect:
+                    "Clients are not affected, but writes since the last backup are lost if all disks fail.",
+                next: "parley backup take parley.backup --endpoints \(reporter.url)")
+        ]
+    }
+}

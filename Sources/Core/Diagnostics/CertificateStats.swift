@@ -1,0 +1,88 @@
+package import Primitives
+
+/// A certificate or CRL that a node uses, and when it expires.
+package struct CertificateStats: DiagnosticCheck {
+    package enum Kind: String {
+        case certificate
+        case intermediate = "intermediate certificate"
+        case authority = "certificate authority"
+        case crl = "revocation list (CRL)"
+    }
+
+    private let kind: Kind
+    private let subject, file: String
+    private let expiry, warningTime: WallTime
+
+    /// `subject` is the issuer for a CRL, and `end` its next update.
+    package init(
+        _ kind: Kind = .certificate, subject: String = "", file: String, expiry: WallTime,
+        warningTime: WallTime
+    ) {
+        (self.kind, self.subject, self.file) = (kind, subject, file)
+        (self.expiry, self.warningTime) = (expiry, warningTime)
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        let remaining = Instant.TimeAmount.zero - reporter.since(expiry)
+        guard reporter.since(warningTime) >= .zero else { return [] }
+        let hasExpired = remaining <= .zero
+        let name = kind == .certificate || subject.isEmpty ? "of" : "\(subject) on"
+        let time =
+            hasExpired
+            ? "expired \(formatDuration(reporter.since(expiry))) ago"
+            : "expires in \(formatDuration(remaining))"
+        let effect =
+            switch kind {
+            case .certificate, .intermediate: "Once it has expired, clients and other nodes reject this node."
+            case .authority: "Once it has expired, all certificates that it has issued are rejected."
+            case .crl: "Its entries stay in force, but later revocations are unknown to this node."
+            }
+        let command = kind == .crl ? "crl -nextupdate -noout -in" : "storeutl -noout -text -certs"
+        return [
+            Finding(
+                .certificateEnds, hasExpired ? .critical : .warning,
+                "The \(kind.rawValue) \(name) \(reporter.node) \(time).", on: [reporter.node],
+                [Evidence("ends", expiry), Evidence("file", file)], effect: effect,
+                next: "openssl \(command) \(shellQuoted(file))  # replace it; the node reloads the file")
+        ]
+    }
+}
+
+/// A CRL that is ignored because its signature does not verify.
+package struct IgnoredCRLStats: DiagnosticCheck {
+    private let reason: String
+
+    /// `reason` names the file and the issuer.
+    package init(reason: String) { self.reason = reason }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        [
+            Finding(
+                .certificateInvalid, .warning, "On \(reporter.node), \(reason).", on: [reporter.node],
+                [Evidence("reason", reason)], effect: "The certificates that it lists are still accepted.",
+                next: "systemctl reload parley  # on \(reporter.node), after correcting the file")
+        ]
+    }
+}
+
+/// A certificate that peers or clients would reject, or changed TLS files that the node failed to reload.
+package struct InvalidCertificateStats: DiagnosticCheck {
+    private let reason: String
+    private let isInUse: Bool
+
+    /// `isInUse` is false for a rejected reload.
+    package init(reason: String, isInUse: Bool) { (self.reason, self.isInUse) = (reason, isInUse) }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        [
+            Finding(
+                .certificateInvalid, isInUse ? .critical : .warning,
+                isInUse ? "On \(reporter.node), \(reason)." : "\(reporter.node) did not reload: \(reason).",
+                on: [reporter.node], [Evidence("reason", reason)],
+                effect: isInUse
+                    ? "Other nodes or clients reject its connections."
+                    : "It uses the previous files until it restarts.",
+                next: "systemctl reload parley  # on \(reporter.node), after correcting the file")
+        ]
+    }
+}

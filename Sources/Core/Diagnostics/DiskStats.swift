@@ -1,0 +1,72 @@
+package import Primitives
+
+/// The free space and sync latency of a node's disk.
+package struct DiskStats: DiagnosticCheck {
+    /// A sync that takes at least this long counts as slow. Writes wait for syncs.
+    package static let slow = Instant.TimeAmount.milliseconds(100)
+
+    /// The data directory.
+    package var directory: String
+    /// The free and required bytes, if free space is low.
+    package var shortage: (free: Int, needed: Int)?
+    /// Whether the node is still running on its reserved space.
+    package var hasReserve = false
+    /// Whether the cluster rejects writes because of full disks.
+    package var rejectsWrites = false
+    /// Whether the disk has been unresponsive for a long time.
+    package var isStalled = false
+    /// The number of syncs in the last minute, the number of slow ones, and their total duration.
+    package var syncs = 0, slowSyncs = 0, totalSyncTime = Instant.TimeAmount.zero
+
+    /// Creates the stats of a healthy disk.
+    package init(directory: String) { self.directory = directory }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        [fullFinding(reporter), isStalled ? stalledFinding(reporter) : slowFinding(reporter)].compactMap {
+            $0
+        }
+    }
+
+    private func fullFinding(_ reporter: ReportingNode) -> Finding? {
+        guard let shortage else { return nil }
+        let effect =
+            hasReserve
+            ? "\(reporter.node) is using its reserved space; after that it leads only if no other node can."
+            : """
+            \(reporter.node) leads only if no other node can; writes continue until a majority of the disks \
+            are full.
+            """
+        return Finding(
+            .diskFull, rejectsWrites ? .critical : .warning,
+            "The disk of \(reporter.node) is full: \(formatBytes(shortage.free)) are free, and "
+                + "\(formatBytes(shortage.needed)) are needed.",
+            on: [reporter.node],
+            [Evidence("free_bytes", shortage.free), Evidence("needed_bytes", shortage.needed)],
+            effect: rejectsWrites
+                ? """
+                The cluster rejects writes that consume space (storage_full); reads and deletes still work.
+                """
+                : effect,
+            next: "df -h \(shellQuoted(directory))  # on \(reporter.node)")
+    }
+
+    private func stalledFinding(_ reporter: ReportingNode) -> Finding {
+        Finding(
+            .diskStalled, .warning, "The disk of \(reporter.node) is not responding.", on: [reporter.node],
+            effect: "\(reporter.node) can't write; commits need a quorum among the other nodes.",
+            next: "dmesg -T | tail  # on \(reporter.node)")
+    }
+
+    /// Requires several slow syncs, because a single one may be caused by a process pause.
+    private func slowFinding(_ reporter: ReportingNode) -> Finding? {
+        guard slowSyncs >= 3, slowSyncs * 2 >= syncs else { return nil }
+        let mean = Int(totalSyncTime.milliseconds) / syncs
+        return Finding(
+            .diskSlow, .warning,
+            "The disk of \(reporter.node) takes \(mean) ms per sync; 10 ms or less is normal.",
+            on: [reporter.node],
+            [Evidence("syncs", syncs), Evidence("slow_syncs", slowSyncs), Evidence("mean_ms", mean)],
+            effect: "Writes take at least that long whenever this node is needed for a quorum.",
+            next: "iostat -x 1 3  # on \(reporter.node)")
+    }
+}

@@ -1,0 +1,51 @@
+package import Primitives
+
+/// A key that was recently written far more often than others, or with large values.
+package struct KeyStats: DiagnosticCheck {
+    /// The size from which a value counts as large, in bytes.
+    package static let largeValueBytes = 256 << 10
+
+    private let key: String
+    private let writes, total, bytes: Int
+    private let span: Instant.TimeAmount
+
+    /// Of the last `total` changes, made within `span`, `writes` were to this key, with values of up to
+    /// `bytes` bytes.
+    package init(key: String, writes: Int, total: Int, bytes: Int, span: Instant.TimeAmount) {
+        (self.key, self.writes, self.total, self.bytes, self.span) = (key, writes, total, bytes, span)
+    }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        let evidence = [
+            Evidence("key", key), Evidence("writes", writes), Evidence("of", total),
+            Evidence("span_ms", span),
+            Evidence("bytes", bytes),
+        ]
+        let next = "parley watch \(shellQuoted(key)) --endpoints \(reporter.url)"
+        var found: [Finding] = []
+        if writes >= 1_000, writes * 2 >= total, span <= .seconds(60) {
+            found.append(
+                Finding(
+                    .hotKey, .notice,
+                    "The key '\(key)' was written \(writes) times within \(formatDuration(span)), at "
+                        + "least as often as all other keys combined.",
+                    evidence,
+                    effect:
+                        """
+                        Every version is written to all disks, kept in the history and sent to the key's \
+                        watchers.
+                        """,
+                    next: next))
+        }
+        if bytes >= Self.largeValueBytes, writes >= 10 {
+            found.append(
+                Finding(
+                    .bigValues, .notice,
+                    "The key '\(key)' was written \(writes) times within \(formatDuration(span)), "
+                        + "with values up to \(formatBytes(bytes)).", evidence,
+                    effect: "Smaller writes queue behind them on every disk and link, and the history grows.",
+                    next: next))
+        }
+        return found
+    }
+}

@@ -1,0 +1,272 @@
+package import Primitives
+
+/// The reachability of the members, as seen by the reporting node.
+package struct MembershipStats: DiagnosticCheck {
+    /// The result of a health query to a peer.
+    package enum QueryResult: Sendable, Equatable {
+        /// The peer returned its report.
+        case reported
+        /// The peer runs a release that does not support the query.
+        case tooOld
+        /// A different node, or a node of another cluster, responded at the peer's URL.
+        case wrongNode
+        /// The peer's data comes from another bootstrap or restore.
+        case foreignHistory
+        /// The peer rejected the query.
+        case rejected(status: Int)
+        /// The query could not be delivered, for the given reason.
+        case unreachable(String)
+        /// The query timed out.
+        case none
+
+        var isResponding: Bool {
+            switch self {
+            case .reported, .tooOld, .rejected: true
+            case .wrongNode, .foreignHistory, .unreachable, .none: false
+            }
+        }
+    }
+
+    /// A member of the cluster.
+    package struct Peer: Sendable {
+        /// The member's name and peer URL.
+        package var name: String, url: String
+        /// Whether the member counts towards a quorum: it is a voter, and has not lost any state that it
+        /// acknowledged.
+        package var hasVote: Bool
+        package var queryResult: QueryResult
+        /// Whether other nodes report that they can reach it.
+        package var isReachableByOthers: Bool
+        /// The time since its last message, or nil if none was ever received.
+        package var silence: Instant.TimeAmount?
+        /// How long no datagram has arrived from it even though it responds to queries.
+        package var lostDatagrams: Instant.TimeAmount?
+        /// Its version, if known.
+        package var version: String?
+
+        /// Creates a healthy voter.
+        package init(name: String, url: String) {
+            (self.name, self.url) = (name, url)
+            (hasVote, queryResult, isReachableByOthers) = (true, .reported, false)
+        }
+
+        /// A short silence may be transient, so it does not count.
+        fileprivate var isDown: Bool {
+            switch queryResult {
+            case .reported, .tooOld, .rejected: false
+            case .wrongNode, .foreignHistory, .unreachable: true
+            case .none: silence.map { $0 >= .seconds(2) } ?? true
+            }
+        }
+    }
+
+    package var peers: [Peer] = []
+    /// The number of voters, including this node if it is one, and whether this node counts towards a quorum.
+    package var voters = 1, hasVote = true
+    /// The leader known to this node, and how long there has been none.
+    package var leader: String?, leaderless = Instant.TimeAmount.zero
+    /// This node's version.
+    package var version = ""
+
+    /// Creates the stats of a single-node cluster.
+    package init() {}
+
+    private var quorum: Int { voters / 2 + 1 }
+    private var availableVoters: Int { peers.count { $0.hasVote && !$0.isDown } + (hasVote ? 1 : 0) }
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        quorumFindings(reporter) + peers.compactMap { nodeDownFinding($0, reporter) }
+            + peers.compactMap { datagramLossFinding($0, reporter) }
+            + versionFindings(reporter)
+    }
+
+    /// Removes the findings that are only symptoms of a node being down.
+    package func relevant(_ findings: [Finding]) -> [Finding] {
+        let down = Set(peers.filter(\.isDown).map(\.name))
+        let effects: Set = [Finding.Code.nodeBehind, .linkCut, .linkSlow, .linkThin]
+        return findings.filter { finding in
+            !effects.contains { $0.rawValue == finding.code } || down.isDisjoint(with: finding.nodes)
+        }
+    }
+
+    /// Explanations of which peers' reports are missing, and why.
+    package var unknown: [String] {
+        peers.compactMap { peer in
+            switch peer.queryResult {
+            case .reported: nil
+            case .tooOld:
+                "\(peer.name) could not be queried: it runs \(peer.version ?? "an earlier release")"
+            case .wrongNode: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
+            case .foreignHistory: "\(peer.name) could not be queried: it has a different cluster history"
+            case .rejected(let status): "\(peer.name) could not be queried: it returned status \(status)"
+            case .unreachable, .none: "\(peer.name) did not respond, so its own findings are missing"
+            }
+        }
+    }
+
+    private func quorumFindings(_ reporter: ReportingNode) -> [Finding] {
+        let down = peers.filter(\.isDown).map(\.name)
+        let next = "parley status --endpoints \(reporter.url)"
+        guard availableVoters >= quorum else {
+            let others =
+                (hasVote ? [] : [reporter.node]) + peers.filter { !$0.hasVote && !$0.isDown }.map(\.name)
+            let parts = [
+                down.isEmpty ? nil : "\(formatList(down)) \(plural(down.count, "does", "do")) not respond",
+                others.isEmpty ? nil : "\(formatList(others)) \(plural(others.count, "has", "have")) no vote",
+            ]
+            return [
+                Finding(
+                    .noQuorum, .critical,
+                    "\(reporter.node) needs \(quorum) of \(voters) voters for a quorum, but only "
+                        + "\(availableVoters) \(plural(availableVoters, "is", "are")) available: "
+                        + "\(formatList(parts.compactMap { $0 })).",
+                    on: down + others,
+                    since: leaderless == .zero ? nil : reporter.ago(leaderless),
+                    [
+                        Evidence("there", availableVoters), Evidence("needed", quorum),
+                        Evidence("voters", voters),
+                    ],
+                    effect: "This node can't accept writes, and serves reads only with consistency=stale.",
+                    next: down.isEmpty
+                        ? next
+                        : """
+                        sudo systemctl start parley  # on \(formatList(down)); if already running, check the \
+                        network
+                        """
+                )
+            ]
+        }
+        guard leader == nil, leaderless >= .seconds(5) else { return [] }
+        return [
+            Finding(
+                .noLeader, .critical,
+                """
+                There has been no leader for \(formatDuration(leaderless)), although a quorum of nodes \
+                responds.
+                """,
+                since: reporter.ago(leaderless),
+                [Evidence("leaderless_ms", leaderless), Evidence("there", availableVoters)],
+                effect: "Writes fail, and reads work only with consistency=stale.",
+                next: "parley transitions --algorithm raft --endpoints \(reporter.url)")
+        ]
+    }
+
+    private var quorumImpact: String {
+        let spare = availableVoters - quorum
+        if spare < 0 {
+            return "With this and other nodes missing, the cluster has no quorum and can't accept writes."
+        }
+        return spare == 0
+            ? "Writes continue, but will stop if one more node fails."
+            : """
+            Writes continue; the cluster can tolerate the loss of \(spare) more \
+            \(plural(spare, "node", "nodes")).
+            """
+    }
+
+    private func nodeDownFinding(_ peer: Peer, _ reporter: ReportingNode) -> Finding? {
+        guard peer.isDown else { return nil }
+        let since = peer.silence.map { reporter.ago($0) }
+        let evidence = [Evidence("url", peer.url), Evidence("last_heard", since)]
+        func makeFinding(
+            _ code: Finding.Code, _ detail: String, _ more: [Evidence] = [], effect: String? = nil,
+            next: String
+        ) -> Finding {
+            Finding(
+                code, .warning, detail, on: [peer.name], since: since, evidence + more,
+                effect: effect ?? quorumImpact,
+                next: next)
+        }
+        if peer.queryResult == .foreignHistory {
+            return Finding(
+                .foreignHistory, .critical,
+                "\(peer.name) and \(reporter.node) have data from different bootstraps or restores, and "
+                    + "exchange no messages. Stop the node with the wrong data, move its data directory "
+                    + "aside, and start it again with the same command.",
+                on: [peer.name], since: since, evidence, effect: quorumImpact,
+                next: "parley doctor --endpoints \(peer.url)")
+        }
+        if peer.queryResult == .wrongNode {
+            return makeFinding(
+                .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
+                next: "curl \(peer.url)/version  # and compare --cluster on both")
+        }
+        if peer.isReachableByOthers {
+            return Finding(
+                .linkCut, .warning, "\(reporter.node) can't reach \(peer.name), although other nodes can.",
+                on: [reporter.node, peer.name], since: since, evidence,
+                effect: "If one of them is the leader, the other falls behind, which may cause elections.",
+                next: "parley gossip detector --endpoints \(reporter.url)  # then check the firewalls")
+        }
+        if case .unreachable(let reason) = peer.queryResult {
+            return makeFinding(
+                .nodeDown, "\(peer.name) is down, or unreachable at \(peer.url).",
+                [Evidence("reason", reason)], next: "journalctl -u parley -n 20  # on \(peer.name)")
+        }
+        return makeFinding(
+            .nodeSilent, "\(peer.name) is not responding: it is paused or partitioned.",
+            next: "ps -C parley -o pid,stat,etime  # on \(peer.name); T: stopped, D: waiting for disk I/O")
+    }
+
+    private func datagramLossFinding(_ peer: Peer, _ reporter: ReportingNode) -> Finding? {
+        guard peer.queryResult.isResponding, let span = peer.lostDatagrams, span >= .seconds(15) else {
+            return nil
+        }
+        return Finding(
+            .datagramsLost, .warning,
+            "\(peer.name) responds to \(reporter.node) over TCP, but no UDP datagrams get through.",
+            on: [reporter.node, peer.name], since: reporter.ago(span), [Evidence("url", peer.url)],
+            effect: "Events, broadcasts and snapshots don't reach it, and its clock is not checked.",
+            next: "ss -lun  # on \(peer.name): its port must also be open for UDP, including in firewalls")
+    }
+
+    private func versionFindings(_ reporter: ReportingNode) -> [Finding] {
+        var nodes: [String: [String]] = [version: [reporter.node]]
+        for peer in peers { if let version = peer.version { nodes[version, default: []].append(peer.name) } }
+        guard nodes.count > 1 else { return [] }
+        let sorted = nodes.sorted { $0.key < $1.key }
+        let runs = sorted.map {
+            "\(formatList($0.value.sorted())) \(plural($0.value.count, "runs", "run")) \($0.key)"
+        }
+        return [
+            Finding(
+                .versionsDiffer, .notice, "The nodes run different versions: \(formatList(runs)).",
+                on: nodes.values.joined().sorted(),
+                sorted.map { Evidence($0.key, $0.value.sorted().joined(separator: ",")) },
+                effect: "Features of the newer version are rejected until all nodes run it.",
+                next: "parley members --endpoints \(reporter.url)")
+        ]
+    }
+}
+
+/// A replica that can't vote yet or is lagging, as reported by itself or by the leader.
+package enum ReplicaStats: DiagnosticCheck {
+    /// The node can't vote yet, for the given reason.
+    case withoutVote(String)
+    /// A peer's log is behind the leader's by `entries` entries, and by the given time if known.
+    case behind(peer: String, entries: Int, Instant.TimeAmount?)
+
+    package func findings(by reporter: ReportingNode) -> [Finding] {
+        switch self {
+        case .withoutVote(let reason):
+            return [
+                Finding(
+                    .noVote, .warning, "\(reporter.node) has no vote yet: \(reason).", on: [reporter.node],
+                    effect: "It does not count towards a quorum, so the cluster tolerates one failure fewer.",
+                    next: "curl '\(reporter.url)/readyz?verbose'")
+            ]
+        case .behind(let peer, let entries, let span):
+            return [
+                Finding(
+                    .nodeBehind, .warning,
+                    "\(peer) is \(entries) log \(plural(entries, "entry", "entries")) behind the leader"
+                        + (span.map { ", a lag of \(formatDuration($0))" } ?? "") + ".", on: [peer],
+                    since: span.map { reporter.ago($0) },
+                    [Evidence("entries", entries), Evidence("lag_ms", span)],
+                    effect:
+                        "Its stale reads return old data, and it can't become leader until it has caught up.",
+                    next: "parley members --endpoints \(reporter.url)")
+            ]
+        }
+    }
+}

@@ -1,0 +1,281 @@
+// Event dissemination without a leader or a quorum: epidemic push, plus anti-entropy with random peers to
+// repair losses (Demers et al., "Epidemic Algorithms for Replicated Database Maintenance", 1987).
+
+public import Primitives
+
+/// The event gossip state of one node. Each process of a node delivers each event at most once.
+///
+/// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
+public struct EventGossip: Sendable {
+    /// An action for the owner to perform.
+    public enum Effect: Equatable, Sendable {
+        /// Send a datagram of at most ``MembershipOptions/maxPayloadBytes`` bytes.
+        case send(to: NodeID, payload: [UInt8])
+        /// Deliver a new event, which was published by this node or by a peer.
+        case deliver(Event)
+    }
+
+    struct StoredEvent: Sendable {
+        var event: Event
+        /// The number of remaining rounds in which the event is pushed.
+        var pushesLeft: Int
+        /// When to send the next receipt to the origin, and the backoff after that. Nil once it is
+        /// acknowledged.
+        var receipt: (at: Instant, wait: Instant.TimeAmount)?
+        /// The nodes that have sent a receipt. Used only at the origin.
+        var reached: [NodeID: EventCoverage.Entry] = [:]
+    }
+
+    /// A partially received event.
+    struct Partial: Sendable {
+        var first: EventFragment
+        var received: Instant
+        var parts: [ArraySlice<UInt8>?]
+    }
+
+    /// This node's ID.
+    public let localID: NodeID
+    /// This node's process number.
+    public let process: UInt64
+    /// The settings.
+    public let options: EventOptions
+    /// The counters since startup.
+    public internal(set) var counters = EventCounters()
+    /// When ``wake(at:into:)`` must be called.
+    public private(set) var deadline: Instant
+
+    /// The stored events, in arrival order.
+    var entries: [StoredEvent] = []
+    var storedBytes = 0
+    var seen: [(stream: EventStream, counters: SeenCounters)] = []
+    var partial: [Partial] = []
+    var peers: [NodeID]
+    var origins: Set<NodeID>
+    var random: SeededRandom
+    var rounds: UInt64 = 0
+    /// The stream at which the next digest starts, if not all streams fit into one.
+    var cursor = EventStream.first
+    private var published: UInt64 = 0
+    /// The positions of the newest event received and the newest event dropped. A reader whose position is
+    /// before the latter has missed events.
+    public private(set) var lastPosition: UInt64 = 0, lastDroppedPosition: UInt64 = 0
+
+    /// Creates an empty store that exchanges events with the given peers.
+    ///
+    /// - Parameters:
+    ///   - process: Must increase with every restart of this node.
+    ///   - peers: The cluster's other nodes. Any beyond ``EventOptions/maxPeers`` are ignored.
+    ///   - options: The round interval must be positive.
+    public init(
+        localID: NodeID, process: UInt64, peers: [NodeID], options: EventOptions = EventOptions(),
+        seed: UInt64,
+        at now: Instant
+    ) {
+        precondition(options.round > .zero)
+        self.localID = localID
+        self.process = process
+        self.options = options
+        self.peers = Array(Set(peers).subtracting([localID]).sorted().prefix(EventOptions.maxPeers))
+        origins = Set(self.peers).union([localID])
+        random = SeededRandom(seed: seed)
+        deadline = now + random.next(in: .zero..<options.round)
+    }
+
+    /// Publishes an event. It is delivered locally at once, and pushed to peers in the next round.
+    ///
+    /// - Parameters:
+    ///   - topic: At most ``EventOptions/maxTopicBytes`` bytes.
+    ///   - body: At most ``EventOptions/maxBodyBytes`` bytes.
+    ///   - ttl: How long the event is stored and offered to nodes that missed it.
+    public mutating func publish(
+        topic: String, body: [UInt8], ttl: Instant.TimeAmount, at now: Instant, into effects: inout [Effect]
+    ) throws(EventRejection) -> EventID {
+        guard !topic.isEmpty, topic.utf8.count <= EventOptions.maxTopicBytes else { throw .badTopic }
+        guard body.count <= EventOptions.maxBodyBytes else { throw .bodyTooLong }
+        guard ttl.milliseconds > 0, ttl <= EventOptions.maxTTL else { throw .badTTL }
+        expire(at: now)
+        let ownEvents = entries.filter { $0.event.id.stream == localStream }.map(\.event)
+        let bytes = ownEvents.reduce(topic.utf8.count + body.count) {
+            $0 + $1.topic.utf8.count + $1.body.count
+        }
+        guard ownEvents.count < options.maxEvents / 2, bytes <= options.maxBytes / 2 else { throw .tooMany }
+        published += 1
+        counters.published += 1
+        let id = EventID(origin: localID, process: process, counter: published)
+        store(
+            Event(
+                id: id, topic: topic, body: body, ttl: ttl, hops: 0, age: .zero, received: now, position: 0),
+            into: &effects)
+        return id
+    }
+
+    /// Handles a datagram from `peer`. Malformed datagrams and those from unknown nodes are counted and
+    /// ignored.
+    public mutating func receive(
+        _ payload: ArraySlice<UInt8>, from peer: NodeID, at now: Instant, into effects: inout [Effect]
+    ) {
+        counters.bytesReceived += UInt64(payload.count)
+        guard peer != localID, origins.contains(peer) else {
+            counters.unknownSenders += 1
+            return
+        }
+        do throws(ByteReaderError) {
+            switch try EventMessage(payload) {
+            case .part(let part): handle(part, at: now, into: &effects)
+            case .digest(let digest): handleDigest(digest, from: peer, at: now, into: &effects)
+            case .receipts(let receipts): recordReceipts(receipts, from: peer, into: &effects)
+            case .noted(let receipts): clearReceipts(receipts, acknowledgedBy: peer)
+            }
+        } catch {
+            counters.malformed += 1
+        }
+    }
+
+    /// Runs a gossip round if one is due.
+    public mutating func wake(at now: Instant, into effects: inout [Effect]) {
+        guard deadline <= now else { return }
+        deadline = now + options.round
+        rounds += 1
+        expire(at: now)
+        push(at: now, into: &effects)
+        sendReceipts(at: now, into: &effects)
+        if options.compareEvery > 0, rounds % UInt64(options.compareEvery) == 0, !peers.isEmpty {
+            let peer = peers[Int(random.next(below: UInt64(peers.count)))]
+            counters.comparisons += 1
+            sendDigest(to: peer, wantsReply: true, into: &effects)
+        }
+    }
+
+    /// Restricts sending to these known nodes, for example to those not considered dead. Events are still
+    /// accepted from all known nodes.
+    public mutating func send(to peers: [NodeID]) {
+        self.peers = Set(peers).intersection(origins).subtracting([localID]).sorted()
+    }
+
+    /// The peers whose events are accepted.
+    public var known: Set<NodeID> { origins.subtracting([localID]) }
+
+    /// Adds a peer. Returns false if it is already known or there are too many peers.
+    public mutating func add(_ peer: NodeID) -> Bool {
+        guard peer != localID, !origins.contains(peer), origins.count <= EventOptions.maxPeers else {
+            return false
+        }
+        origins.insert(peer)
+        peers.insert(peer, at: peers.firstIndex { $0 > peer } ?? peers.count)
+        return true
+    }
+
+    /// Removes a peer, and returns false if it was unknown. Its events stay until they expire, and could be
+    /// delivered again if the peer were added back.
+    public mutating func remove(_ peer: NodeID) -> Bool {
+        guard peer != localID, origins.remove(peer) != nil else { return false }
+        peers.removeAll { $0 == peer }
+        seen.removeAll { $0.stream.origin == peer }
+        return true
+    }
+
+    // MARK: Queries
+
+    /// Whether no events are stored.
+    public var isEmpty: Bool { entries.isEmpty }
+
+    /// The stored events, in arrival order.
+    public var stored: [Event] { entries.map(\.event) }
+
+    /// Returns the stored events after a position, in arrival order.
+    ///
+    /// - Parameters:
+    ///   - topic: The topic to match, or nil for all topics.
+    ///   - position: See ``Event/position``. Zero starts at the beginning.
+    ///   - limit: The maximum number of events.
+    public func stored(topic: String?, after position: UInt64, limit: Int) -> [Event] {
+        var found: [Event] = []
+        for entries in entries
+        where entries.event.position > position && (topic == nil || entries.event.topic == topic) {
+            guard found.count < limit else { break }
+            found.append(entries.event)
+        }
+        return found
+    }
+
+    /// Returns an event, or nil if it is not stored.
+    public func event(_ id: EventID) -> Event? { entries.first { $0.event.id == id }?.event }
+
+    /// Returns the state of an event on this node.
+    public func state(of id: EventID) -> EventState {
+        if let entries = entries.first(where: { $0.event.id == id }) {
+            return entries.pushesLeft > 0 ? .spreading : .kept
+        }
+        if partial.contains(where: { $0.first.id == id }) { return .gathering }
+        return hasSeen(id) ? .forgotten : .unknown
+    }
+
+    /// Returns the nodes known to have an event. The origin lists all nodes that sent a receipt; other nodes
+    /// list only themselves. Returns nil if the event is not stored.
+    public func coverage(of id: EventID) -> EventCoverage? {
+        guard let entries = entries.first(where: { $0.event.id == id }) else { return nil }
+        let here = EventCoverage.Entry(node: localID, hops: entries.event.hops, age: entries.event.age)
+        return EventCoverage(reached: (entries.reached.values + [here]).sorted { $0.node < $1.node })
+    }
+
+    // MARK: Storage
+
+    var localStream: EventStream { EventStream(origin: localID, process: process) }
+
+    func hasSeen(_ id: EventID) -> Bool {
+        seen.first { $0.stream == id.stream }?.counters.contains(id.counter) ?? false
+    }
+
+    /// Stores and delivers an event that has not been seen before.
+    mutating func store(_ event: Event, into effects: inout [Effect]) {
+        var event = event
+        lastPosition += 1
+        event.position = lastPosition
+        markSeen(event.id)
+        let isOwn = event.id.origin == localID
+        entries.append(
+            StoredEvent(
+                event: event, pushesLeft: options.pushes,
+                receipt: isOwn ? nil : (event.received, options.round * 2)))
+        storedBytes += event.body.count + event.topic.utf8.count
+        while entries.count > options.maxEvents || storedBytes > options.maxBytes {
+            counters.evicted += 1
+            drop(at: 0)
+        }
+        effects.append(.deliver(event))
+    }
+
+    private mutating func markSeen(_ id: EventID) {
+        if let index = seen.firstIndex(where: { $0.stream == id.stream }) {
+            counters.skipped += seen[index].counters.insert(id.counter)
+            return
+        }
+        var counters = SeenCounters()
+        _ = counters.insert(id.counter)
+        let index = seen.firstIndex { $0.stream > id.stream } ?? seen.count
+        seen.insert((id.stream, counters), at: index)
+        // Remember only two processes per node: the current one and the previous one.
+        let processes = seen.filter { $0.stream.origin == id.origin }
+        if processes.count > 2 { seen.removeAll { $0.stream == processes[0].stream } }
+    }
+
+    /// Returns whether a stream's process is older than the two that are remembered for its node.
+    func isStale(_ stream: EventStream) -> Bool {
+        let processes = seen.filter { $0.stream.origin == stream.origin }
+        return processes.count >= 2 && stream.process < processes[0].stream.process
+    }
+
+    private mutating func drop(at index: Int) {
+        let event = entries.remove(at: index).event
+        lastDroppedPosition = max(lastDroppedPosition, event.position)
+        storedBytes -= event.body.count + event.topic.utf8.count
+    }
+
+    private mutating func expire(at now: Instant) {
+        for index in entries.indices.reversed() where entries[index].event.expires <= now {
+            counters.expired += 1
+            drop(at: index)
+        }
+        partial.removeAll { now - $0.received > .seconds(10) }
+    }
+}

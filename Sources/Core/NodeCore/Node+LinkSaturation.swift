@@ -1,0 +1,30 @@
+import Consensus
+import Primitives
+import Replication
+
+// Detects whether a leader's network link is saturated. Disk latency does not affect this, because a peer
+// responds as soon as a request arrives.
+
+extension Node {
+    /// The longest time that a request may be in flight on a healthy link.
+    static var linkSaturationThreshold: Instant.TimeAmount { .milliseconds(500) }
+
+    /// Notifies the replica if this leader's link is saturated: a request to a live voter is overdue, and all
+    /// other live voters are slow too. If only one were slow, its own link would be the cause.
+    mutating func checkLinkSaturation(_ now: Instant, _ wall: WallTime) {
+        // A node that has just become leader, or was paused, has no valid measurements yet.
+        let isInTime = now - nextLinkCheck < .milliseconds(300)
+        nextLinkCheck = now + (isInTime ? .milliseconds(100) : Self.linkSaturationThreshold)
+        guard isInTime else { return }
+        var isLate = false
+        for index in links.indices where replica.raft.configuration.isVoter(links[index].id) {
+            guard let lastContact = links[index].lastContact, now - lastContact < .seconds(1) else {
+                continue
+            }
+            guard links[index].isSlow(at: now) else { return }
+            if links[index].longestWait(at: now) > Self.linkSaturationThreshold { isLate = true }
+        }
+        if isPlanted(.thinLineLeads) { return }
+        if isLate { step(.linkSaturated, now, wall) }
+    }
+}

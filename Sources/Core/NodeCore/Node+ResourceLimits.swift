@@ -1,0 +1,24 @@
+public import Primitives
+import Replication
+
+extension Node {
+    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
+    public mutating func dropState() { replica.dropState() }
+
+    /// Sets how many bytes of writes are admitted until the next call: `bytes` of those that add data, and
+    /// `reserve` of those that finish work.
+    public mutating func allowWrites(bytes: Int, reserve: Int = .max, at now: Instant, wall: WallTime) {
+        replica.allowReserve(bytes: reserve)
+        step(.memory(available: bytes), now, wall)
+    }
+
+    /// Records whether so many disks are low on space that a leadership transfer would not help.
+    public mutating func setDisksFull(_ areFull: Bool, at now: Instant, wall: WallTime) {
+        step(.othersShortOfSpace(areFull), now, wall)
+    }
+
+    /// Requests a checkpoint to shorten the log, because the disk is low on space.
+    public mutating func requestCheckpoint(at now: Instant, wall: WallTime) {
+        step(.checkpointRequested, now, wall)
+    }
+}

@@ -1,0 +1,170 @@
+// Decides whether a node may vote. The caller transports the peer queries and replies, and provides the disk
+// to which each change is written before it takes effect.
+
+import Consensus
+public import Primitives
+import Replication
+public import WAL
+
+/// Tracks whether a node may vote, from startup on.
+public struct VoteEligibility: Sendable {
+    /// A change to report to the operator.
+    public enum Change: Sendable, Equatable {
+        /// The data directory has less data than the node once had, so the node rejoins.
+        case rejoins(isOldCopy: Bool)
+        /// The node has caught up and may vote again.
+        case rejoined
+        /// The change could not be written. It is retried a second later.
+        case failed(DiskError)
+    }
+
+    /// The voter state in the data directory. Nil if there is none, in which case the node may vote.
+    public private(set) var voterState: VoterState?
+    /// Exists while the node may not vote.
+    public private(set) var bootstrap: Bootstrap?
+    /// Exists while the peers are being asked whether a voter's data directory is stale.
+    private var staleDiskCheck: StaleDiskCheck?
+    /// The voter state to write next.
+    private var pendingState: VoterState?
+    private var nextWriteAt = Instant.zero
+    /// The node's membership change count when the set of polled peers was last updated.
+    private var seenMemberChanges: UInt64 = 0
+
+    private let localID: NodeID
+    private let newDisk: UInt64
+
+    /// Starts from the voter state in the data directory.
+    ///
+    /// - Parameters:
+    ///   - newDisk: the directory's new disk ID if it turns out to be an older copy; nil if there are no
+    ///     peers to query.
+    public init(localID: NodeID, peers: [NodeID], voterState: VoterState?, newDisk: UInt64?, at now: Instant)
+    {
+        self.localID = localID
+        self.voterState = voterState
+        self.newDisk = newDisk ?? 0
+        guard newDisk != nil else { return }
+        if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { return }
+        if let voterState, !voterState.hasVote {
+            bootstrap = Bootstrap(localID: localID, peers: peers, voterState: voterState)
+        } else {
+            staleDiskCheck = StaleDiskCheck(peers: peers, at: now)
+        }
+    }
+
+    /// When ``progress(_:at:wall:directory:on:)`` is next due.
+    public func deadline(of node: borrowing Node) -> Instant {
+        if pendingState != nil { return nextWriteAt }
+        if let staleDiskCheck { return staleDiskCheck.deadline(hasVote: !node.replica.raft.abstains) }
+        return bootstrap?.deadline ?? .never
+    }
+
+    /// Whether no work remains.
+    public var isSettled: Bool { bootstrap == nil && staleDiskCheck == nil && pendingState == nil }
+
+    /// Returns the peers to query now, each with a number that must accompany its reply.
+    public mutating func dueQueries(at now: Instant) -> [(node: NodeID, number: UInt64)] {
+        staleDiskCheck?.dueQueries(at: now) ?? bootstrap?.dueQueries(at: now) ?? []
+    }
+
+    /// Returns this node's reply to a query from `peer`.
+    public func stateReply(of node: Node, for peer: NodeID) -> PeerStateReply {
+        let voterState = voterState ?? VoterState(disk: 0, hasVote: true)
+        // A node with entries but no vote can report neither that there is no cluster nor who bootstrapped
+        // it.
+        let isKnown = voterState.hasVote || node.replica.raft.lastIndex == .zero
+        let raft = node.replica.raft
+        return PeerStateReply(
+            voterState: isKnown ? .voterState(voterState) : .none,
+            committed: LogPosition(index: raft.commit, term: raft.term(at: raft.commit) ?? .zero),
+            lastKnownState: raft.lastKnownState(of: peer))
+    }
+
+    /// Handles a peer's reply, which is nil if the peer was unreachable or a different node responded.
+    public mutating func handle(
+        _ reply: PeerStateReply?, to query: UInt64, from peer: NodeID, _ node: inout Node, at now: Instant,
+        wall: WallTime
+    ) -> Change? {
+        if case .voterState(let other)? = reply?.voterState, let disk = voterState?.disk,
+            other.bootstrapDisks.contains(BootstrapDisk(node: localID, disk: disk))
+        {
+            node.historyGuard.bootstrapPeers.insert(peer)
+        }
+        if staleDiskCheck != nil {
+            if let committed = reply?.committed { node.recordCommitted(committed, at: now, wall: wall) }
+            var known = reply?.lastKnownState
+            if isPlanted(.olderCopyVotes) { known = nil }
+            guard let known, node.replica.raft.hasLostState(known, of: peer) else {
+                staleDiskCheck?.record(peer, hasReplied: reply != nil, at: now)
+                return nil
+            }
+            node.handleStateLost(reportedBy: peer, at: now, wall: wall)
+            let voterState = VoterState(
+                disk: newDisk, hasVote: false, bootstrapDisks: voterState?.bootstrapDisks ?? [])
+            (pendingState, staleDiskCheck) = (voterState, nil)
+            bootstrap = .replaced(localID: localID, voterState: voterState)
+            return .rejoins(isOldCopy: true)
+        }
+        guard bootstrap?.isReplaced == false else { return nil }
+        let isEmpty = node.replica.raft.lastIndex == .zero
+        let response = reply?.voterState ?? .none
+        let eligibleState = bootstrap?.handle(response, to: query, from: peer, isEmpty: isEmpty, at: now)
+        if let eligibleState { pendingState = eligibleState }
+        guard bootstrap?.isReplaced == true else { return nil }
+        node.rejoin()
+        return .rejoins(isOldCopy: false)
+    }
+
+    /// Makes any progress that has become possible. Each change is written to disk before it takes effect.
+    public mutating func progress<D: Disk>(
+        _ node: inout Node, at now: Instant, wall: WallTime, directory: String, on disk: D
+    ) -> Change? {
+        // A removed node has no vote to regain.
+        if node.isRemoved { (bootstrap, staleDiskCheck, pendingState) = (nil, nil, nil) }
+        if seenMemberChanges != node.memberChanges {
+            seenMemberChanges = node.memberChanges
+            for link in node.links {
+                bootstrap?.add(link.id)
+                staleDiskCheck?.add(link.id)
+            }
+        }
+        if let staleDiskCheck {
+            if node.replica.raft.abstains, staleDiskCheck.isSatisfied(at: now) {
+                node.becomeEligible(at: now, wall: wall)
+            }
+            if staleDiskCheck.isOver(at: now) { self.staleDiskCheck = nil }
+        }
+        if pendingState == nil, node.hasCaughtUp { pendingState = bootstrap?.eligibleState }
+        guard let pendingState, now >= nextWriteAt else { return nil }
+        do throws(DiskError) {
+            try pendingState.write(to: directory, on: disk)
+        } catch {
+            nextWriteAt = now + .seconds(1)
+            return .failed(error)
+        }
+        voterState = pendingState
+        self.pendingState = nil
+        guard pendingState.hasVote else {
+            node.rejoin()
+            return nil
+        }
+        let wasReplaced = bootstrap?.isReplaced == true
+        bootstrap = nil
+        node.becomeEligible(at: now, wall: wall)
+        return wasReplaced ? .rejoined : nil
+    }
+
+    /// Explains to the operator why the node may not vote; nil if it may, or soon will.
+    public func abstentionReason(name: (NodeID) -> String) -> String? {
+        guard let bootstrap else { return nil }
+        if bootstrap.isReplaced {
+            return "its data directory has less data than the node once had, and it has not caught up "
+                + "yet; if most voters have lost their data, use parley recover and restore"
+        }
+        let names = bootstrap.pendingPeers.map(name).joined(separator: ", ")
+        return names.isEmpty
+            ? "the first member is about to bootstrap the cluster"
+            : "a new cluster starts when all members have reported that they are empty; waiting for: "
+                + "\(names) (down, or holding data)"
+    }
+}

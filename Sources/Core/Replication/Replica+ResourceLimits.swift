@@ -1,0 +1,120 @@
+import Consensus
+import Primitives
+package import Store
+
+// Memory and disk limits. The node that accepts a write enforces them, never the replicated state machine,
+// which must behave identically on nodes with different resources.
+
+extension Replica {
+    /// The remaining write allowance, and the schedule for freeing history.
+    struct WriteAllowance: Sendable {
+        /// The bytes of writes that may be accepted until the caller checks memory again.
+        var bytes = Int.max
+        /// The same for writes that finish work, which may continue when `bytes` is exhausted.
+        var reserve = Int.max
+        /// When history is freed next; never if there is none to free.
+        var freeAt = Instant.never
+    }
+
+    /// Marks storage as degraded if another node would be a better leader.
+    mutating func updateStorageDegraded(at now: Instant, into effects: inout [ReplicaEffect]) {
+        var isDegraded = isStalled || isShortOfSpace && !areOthersShortOfSpace
+        if isPlanted(.fullDiskLeads) { isDegraded = false }
+        stepRaft(.storageDegraded(isDegraded), at: now, into: &effects)
+    }
+
+    /// Whether an operation exceeds the remaining allowance. If it fits, its size is deducted.
+    mutating func exceedsAllowance(for operation: Store.Operation) -> Bool {
+        guard rejectsWrites || allowance.bytes < .max else { return false }
+        if isPlanted(.writesWithoutMemory), !rejectsWrites { return false }
+        if isPlanted(.refusesDeletionsWithoutRoom) { return !consumeAllowance(operation.storedBytes) }
+        guard operation.consumesSpace else { return exceedsReserve(for: operation) }
+        return !consumeAllowance(operation.storedBytes)
+    }
+
+    /// The same for a command that another node has encoded.
+    mutating func exceedsAllowance(forEncoded payload: [UInt8]) -> Bool {
+        guard rejectsWrites || allowance.bytes < .max else { return false }
+        if isPlanted(.takesForwardsWithoutMemory), !rejectsWrites { return false }
+        if consumeAllowance(payload.count) { return false }
+        guard let operation = (try? Command(decoding: payload))?.operation else { return true }
+        return operation.consumesSpace || exceedsReserve(for: operation)
+    }
+
+    private mutating func exceedsReserve(for operation: Store.Operation) -> Bool {
+        guard allowance.reserve < .max, keyspace.usesReserve(operation) else { return false }
+        let count = operation.storedBytes
+        guard allowance.reserve >= count else { return true }
+        allowance.reserve -= count
+        return false
+    }
+
+    /// Sets how many bytes of writes that finish work are admitted until the next call.
+    public mutating func allowReserve(bytes: Int) { allowance.reserve = bytes }
+
+    /// The memory that the state, the entry cache and pending writes use.
+    package var memoryUsage: MemoryUsage {
+        var usage = keyspace.memoryUsage
+        usage[.entryCache] = cache.bytes
+        usage[.pendingWrites] = writes.bytes
+        return usage
+    }
+
+    private mutating func consumeAllowance(_ count: Int) -> Bool {
+        guard !rejectsWrites, allowance.bytes >= count else { return false }
+        allowance.bytes -= count
+        return true
+    }
+
+    /// Whether this node may propose its own commands.
+    private var isActiveLeader: Bool {
+        raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
+    }
+
+    /// On the leader, frees expired history when there are no writes. Each command frees a few changes, so
+    /// many no-op commands (compactions to revision zero) are proposed.
+    mutating func driveFreeing(at now: Instant, wall: WallTime) {
+        guard allowance.freeAt <= now else { return }
+        allowance.freeAt = now + limits.freeingInterval
+        let waiting = raft.lastIndex.rawValue - keyspace.appliedIndex.rawValue
+        guard isActiveLeader, waiting < limits.freeingCommands else { return }
+        propose(noops: limits.freeingCommands, wall: wall)
+    }
+
+    /// Schedules the freeing of history. History that has only just aged out is left to regular writes for a
+    /// while.
+    mutating func scheduleFreeing(at now: Instant, wall: WallTime) {
+        let time = WallTime(milliseconds: wall.milliseconds - limits.freeingDelay.milliseconds)
+        if !isActiveLeader || !keyspace.hasHistoryToFree(at: time) {
+            allowance.freeAt = .never
+        } else if allowance.freeAt == .never {
+            allowance.freeAt = now + limits.freeingInterval
+        }
+    }
+
+    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
+    public mutating func dropState() { keyspace = Keyspace(limits: keyspace.limits) }
+
+    /// Releases all memory. The replica is unusable afterwards.
+    public mutating func clear() {
+        dropState()
+        cache.removeAll()
+    }
+
+    /// Requests a checkpoint to shorten the log. If nothing was applied since the last one, a no-op is
+    /// proposed first.
+    mutating func requestCheckpoint(wall: WallTime) {
+        if keyspace.appliedIndex > checkpoint.position.index {
+            needsCheckpoint = !isCheckpointing
+        } else if isActiveLeader {
+            propose(noops: 1, wall: wall)
+        }
+    }
+
+    private mutating func propose(noops count: Int, wall: WallTime) {
+        let command = Command(requestID: .none, time: wall, operation: .compact(.zero))
+        let proposal = QueuedProposal(
+            requestID: .none, term: raft.term, origin: nil, payload: command.encode())
+        proposals.append(contentsOf: repeatElement(proposal, count: count))
+    }
+}

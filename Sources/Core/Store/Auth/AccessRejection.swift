@@ -1,0 +1,85 @@
+package import Primitives
+
+/// The reason that a request was denied, or that a change to users, roles or tokens was rejected.
+public enum AccessRejection: Error, Sendable, Equatable {
+    /// The user lacks the permission on this resource. An empty name means all resources of the kind.
+    case denied(user: String, Permission, ResourceKind, name: [UInt8])
+    /// The principal is unknown, for example because its token has expired or its user was deleted.
+    case unknownPrincipal
+    /// Users already exist.
+    case alreadyBootstrapped
+    /// No administrator has been created yet.
+    case notBootstrapped
+    /// The user does not exist.
+    case userNotFound(String)
+    /// The role does not exist.
+    case roleNotFound(String)
+    /// The token does not exist.
+    case tokenNotFound(String)
+    /// The role is still assigned to a user.
+    case roleInUse(String, by: String)
+    /// The built-in `admin` role cannot be changed.
+    case builtInRole
+    /// The change would lock out all administrators.
+    case lastAdministrator
+    /// The given maximum count has been reached.
+    case tooMany(Int)
+    /// Some node runs a release that does not support users.
+    case unsupportedByCluster
+    /// The write would exceed the storage quota of this prefix.
+    case overQuota(prefix: String, maximum: Int, used: Int)
+}
+
+extension AccessRejection: BinaryCodable {
+    var status: OutcomeStatus {
+        switch self {
+        case .denied, .unknownPrincipal: .conditionFailed
+        case .userNotFound, .roleNotFound, .tokenNotFound: .notFound
+        case .alreadyBootstrapped, .notBootstrapped, .roleInUse, .builtInRole, .lastAdministrator,
+            .unsupportedByCluster:
+            .conflict
+        case .tooMany, .overQuota: .full
+        }
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .denied(let user, let permission, let kind, let name):
+            writer.tagged(1, user, permission, kind, name)
+        case .unknownPrincipal: writer.byte(2)
+        case .alreadyBootstrapped: writer.byte(3)
+        case .notBootstrapped: writer.byte(4)
+        case .userNotFound(let name): writer.tagged(5, name)
+        case .roleNotFound(let name): writer.tagged(6, name)
+        case .tokenNotFound(let id): writer.tagged(7, id)
+        case .roleInUse(let role, let user): writer.tagged(8, role, user)
+        case .builtInRole: writer.byte(9)
+        case .lastAdministrator: writer.byte(10)
+        case .tooMany(let maximum): writer.tagged(11, maximum)
+        case .unsupportedByCluster: writer.byte(12)
+        case .overQuota(let prefix, let maximum, let used): writer.tagged(13, prefix, maximum, used)
+        }
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        switch try reader.byte() {
+        case 1:
+            self = .denied(
+                user: try reader.next(), try reader.next(), try reader.next(), name: try reader.next())
+        case 2: self = .unknownPrincipal
+        case 3: self = .alreadyBootstrapped
+        case 4: self = .notBootstrapped
+        case 5: self = .userNotFound(try reader.next())
+        case 6: self = .roleNotFound(try reader.next())
+        case 7: self = .tokenNotFound(try reader.next())
+        case 8: self = .roleInUse(try reader.next(), by: try reader.next())
+        case 9: self = .builtInRole
+        case 10: self = .lastAdministrator
+        case 11: self = .tooMany(try reader.next())
+        case 12: self = .unsupportedByCluster
+        case 13:
+            self = .overQuota(prefix: try reader.next(), maximum: try reader.next(), used: try reader.next())
+        default: throw .malformed
+        }
+    }
+}

@@ -1,0 +1,83 @@
+import Primitives
+
+// Reads on behalf of a principal use a copy of the state that hides the keys it may not read. This covers
+// listings, diffs, NDJSON pages and the initial state of a watch alike.
+
+/// The principal on whose behalf a copy of the state is read.
+struct AuthorizedReader: Sendable {
+    let authorizer: Authorizer
+    /// The keys that the principal may read.
+    let keys: ReadableRanges
+}
+
+extension Keyspace {
+    /// Returns a copy of the state that shows only the keys that the principal may read, or watch.
+    public func restricted(to principal: Principal, with permission: Permission = .read) -> Keyspace {
+        var copy = self
+        copy.authorizedReader = AuthorizedReader(
+            authorizer: authorizer(principal), keys: readableRanges(of: principal, with: permission))
+        return copy
+    }
+
+    /// Returns the keys that the principal may read, or watch.
+    public func readableRanges(of principal: Principal, with permission: Permission = .read) -> ReadableRanges
+    {
+        access.permissions(of: principal, at: lastTime)?.readableRanges(permission, .kv)
+            ?? ReadableRanges([], without: [])
+    }
+
+    /// Returns whether the reader of this copy may see a key.
+    public func isReadable(_ key: some Sequence<UInt8>) -> Bool {
+        authorizedReader?.keys.contains(key) ?? true
+    }
+
+    /// Returns the parts of a range that the reader may see, in iteration order.
+    func readableParts(of range: KeyRange, descending: Bool = false) -> [KeyRange] {
+        guard let authorizedReader else { return range.isEmpty ? [] : [range] }
+        let parts = authorizedReader.keys.parts(of: range)
+        return descending ? parts.reversed() : parts
+    }
+}
+
+// MARK: - Users, roles and tokens
+
+extension Keyspace {
+    /// The principal that reads this copy, or nil if the copy is unrestricted.
+    package var reader: Principal? { authorizedReader?.authorizer.principal }
+
+    /// Returns whether the reader has a permission. Always true for an unrestricted copy.
+    package func allowsReader(_ requirement: RequiredPermission) -> Bool {
+        authorizedReader?.authorizer.allows(requirement) ?? true
+    }
+
+    /// Returns users in name order, starting after `cursor`.
+    package func users(after cursor: String?, limit: Int) -> [AccessUser] {
+        coordination.resources(.user, after: cursor, limit: limit)
+    }
+
+    /// Returns roles in name order, starting after `cursor`. Omits the built-in `admin` role.
+    package func roles(after cursor: String?, limit: Int) -> [AccessRole] {
+        coordination.resources(.role, after: cursor, limit: limit)
+    }
+
+    /// Returns unexpired tokens in id order: the reader's own, or all if it has `read` on `auth`.
+    package func tokens(after cursor: String?, limit: Int) -> [AccessToken] {
+        let seesAll = allowsReader(RequiredPermission(.read, .auth))
+        var tokens: [AccessToken] = []
+        coordination.forEach(RowKey(.token), after: cursor.map { RowKey(.token, $0) }) { _, value in
+            let token: AccessToken = Coordination.decode(value)
+            let isUnexpired = token.expiresAt.map { lastTime < $0 } ?? true
+            if isUnexpired, seesAll || token.user == reader?.user { tokens.append(token) }
+            return tokens.count < limit
+        }
+        return tokens
+    }
+
+    /// Returns an unexpired token if the reader may see it.
+    package func token(_ id: String) -> AccessToken? {
+        guard let token = access.tokens[id], token.expiresAt.map({ lastTime < $0 }) ?? true else {
+            return nil
+        }
+        return token.user == reader?.user || allowsReader(RequiredPermission(.read, .auth)) ? token : nil
+    }
+}

@@ -1,0 +1,178 @@
+package import Primitives
+
+// Permissions, resource kinds, and the grants that combine them with resource names.
+
+/// A kind of resource that permissions apply to. Grants use the case names. The raw values are part of the
+/// binary encoding and must never be reused.
+public enum ResourceKind: UInt8, StringEnumValue {
+    case kv = 1
+    case leases = 2
+    case locks = 3
+    case elections = 4
+    case semaphores = 5
+    case queues = 6
+    case barriers = 7
+    case groups = 8
+    /// Tasks, named by their kind.
+    case tasks = 9
+    case workers = 10
+    case schedules = 11
+    case jobs = 12
+    /// Named processes, with their states and inboxes. Nodes also have inboxes.
+    case participants = 13
+    /// Events, named by their topic.
+    case events = 14
+    /// The outcomes of other users' requests.
+    case requests = 15
+    /// Nodes, leadership, members, history and backups.
+    case cluster = 16
+    /// Users, roles and tokens.
+    case auth = 17
+
+    /// Whether resources of this kind have individual names.
+    package var hasNames: Bool {
+        switch self {
+        case .jobs, .requests, .cluster, .auth: false
+        default: true
+        }
+    }
+}
+
+/// A type of access to a resource. The raw values are part of the binary encoding.
+public enum Permission: UInt8, StringEnumValue {
+    /// Read resources.
+    case read = 1
+    /// Create, update and delete resources.
+    case write = 2
+    /// Watch resources for changes.
+    case watch = 3
+    /// Acquire locks, receive messages and claim tasks.
+    case acquire = 4
+    /// All other permissions.
+    case admin = 5
+
+    /// This permission and those that it implies. For example, `watch` implies `read`.
+    var implied: PermissionSet {
+        switch self {
+        case .read: [.read]
+        case .write: [.write]
+        case .watch: [.watch, .read]
+        case .acquire: [.acquire, .read]
+        case .admin: PermissionSet(Permission.allCases)
+        }
+    }
+}
+
+/// A set of permissions.
+public struct PermissionSet: OptionSet, Hashable, Sendable {
+    /// One bit per permission. The lowest bit is the permission with raw value 1.
+    public let rawValue: UInt8
+
+    /// Creates a set from its bits.
+    public init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// Creates a set from a sequence of permissions.
+    public init(_ permissions: some Sequence<Permission>) {
+        rawValue = permissions.reduce(0) { $0 | 1 << ($1.rawValue - 1) }
+    }
+
+    static let read = PermissionSet([.read]), write = PermissionSet([.write]), watch = PermissionSet([.watch])
+    static let acquire = PermissionSet([.acquire])
+
+    /// The permissions in the set.
+    public var all: [Permission] { Permission.allCases.filter { contains(PermissionSet([$0])) } }
+    /// The set plus all permissions that it implies.
+    var withImplied: PermissionSet { all.reduce(self) { $0.union($1.implied) } }
+}
+
+/// Grants or denies permissions on the resources of one kind that match a name or prefix. A denial takes
+/// precedence.
+public struct Grant: Sendable, Hashable {
+    /// The resource kind, or nil for all kinds.
+    public let kind: ResourceKind?
+    /// The resource name or name prefix.
+    public let name: [UInt8]
+    /// Whether `name` is a prefix.
+    public let isPrefix: Bool
+    /// The permissions that are granted or denied.
+    public let permissions: PermissionSet
+    /// Whether the permissions are denied instead of granted.
+    public let isDenial: Bool
+
+    /// The matching names as a range.
+    let names: KeyRange
+    /// The granted permissions plus those that they imply. Unused for a denial.
+    private let withImplied: PermissionSet
+
+    /// Creates a grant.
+    public init(
+        _ permissions: PermissionSet, to kind: ResourceKind?, name: [UInt8] = [], isPrefix: Bool = true,
+        isDenial: Bool = false
+    ) {
+        (self.permissions, self.kind, self.name) = (permissions, kind, name)
+        (self.isPrefix, self.isDenial) = (isPrefix, isDenial)
+        names = isPrefix ? .prefix(name) : .only(name)
+        withImplied = permissions.withImplied
+    }
+
+    /// All permissions on all resources.
+    static let everything = Grant(PermissionSet(Permission.allCases), to: nil)
+
+    /// Parses a resource pattern such as `kv:app/*`, `locks:deploy`, `queues` or `*`. Returns nil if it is
+    /// invalid.
+    public init?(_ permissions: PermissionSet, to resource: String, isDenial: Bool = false) {
+        guard resource != "*" else {
+            self.init(permissions, to: nil, isDenial: isDenial)
+            return
+        }
+        let parts = resource.split(separator: ":", maxSplits: 1, omittingEmptySubsequences: false)
+        guard let kind = ResourceKind(.text(String(parts[0]))) else { return nil }
+        guard parts.count == 2 else {
+            self.init(permissions, to: kind, isDenial: isDenial)
+            return
+        }
+        let isPrefix = parts[1].utf8.last == UInt8(ascii: "*")
+        let name = [UInt8](isPrefix ? parts[1].utf8.dropLast() : parts[1].utf8[...])
+        guard isPrefix || !name.isEmpty, name.isEmpty || kind.hasNames, name.count <= Limits.keyBytes else {
+            return nil
+        }
+        self.init(permissions, to: kind, name: name, isPrefix: isPrefix, isDenial: isDenial)
+    }
+
+    /// The resource pattern, such as `kv:app/*`.
+    public var resource: String {
+        guard let kind else { return "*" }
+        if isPrefix, name.isEmpty { return kind.word }
+        return "\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
+    }
+
+    /// Returns whether the grant applies to this permission and resource kind.
+    func applies(_ permission: Permission, _ kind: ResourceKind) -> Bool {
+        guard self.kind == nil || self.kind == kind else { return false }
+        // Denying `read` also denies the permissions that imply it.
+        return isDenial
+            ? !permissions.isDisjoint(with: permission.implied)
+            : withImplied.contains(PermissionSet(CollectionOfOne(permission)))
+    }
+
+    /// Returns whether the grant matches this resource name.
+    func matches(_ name: UnsafeRawBufferPointer) -> Bool {
+        guard isPrefix ? name.count >= self.name.count : name.count == self.name.count else { return false }
+        return unsafe name.starts(with: self.name)
+    }
+}
+
+extension Grant: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.values(kind, name, isPrefix, permissions.rawValue, isDenial)
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let (kind, name): (ResourceKind?, [UInt8]) = (try reader.next(), try reader.next())
+        let (isPrefix, permissions): (Bool, UInt8) = (try reader.next(), try reader.next())
+        guard name.count <= Limits.keyBytes, kind != nil || name.isEmpty && isPrefix else { throw .malformed }
+        self.init(
+            PermissionSet(rawValue: permissions), to: kind, name: name, isPrefix: isPrefix,
+            isDenial: try reader.next())
+    }
+}

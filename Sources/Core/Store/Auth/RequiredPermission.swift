@@ -1,0 +1,300 @@
+public import Primitives
+
+// The permissions that each command requires. They are checked when the command is applied, against the
+// grants at that log position. All replicas therefore reach the same decision, and the check cannot be
+// bypassed through another route, a transaction or a lease.
+
+/// A permission that the caller needs for a request.
+package struct RequiredPermission: Sendable, Equatable {
+    package let permission: Permission, kind: ResourceKind, scope: ResourceScope
+    /// Whether the name comes from the state instead of the request.
+    private(set) var isConcealed = false
+
+    /// The same requirement for a name that the caller did not supply. A denial shows that name only to a
+    /// caller that may read the resource.
+    package var concealed: RequiredPermission {
+        var requirement = self
+        requirement.isConcealed = true
+        return requirement
+    }
+
+    /// Requires a permission on the resources in a scope, by default all of the kind.
+    package init(_ permission: Permission, _ kind: ResourceKind, _ scope: ResourceScope = .whole) {
+        (self.permission, self.kind, self.scope) = (permission, kind, scope)
+    }
+
+    /// Requires a permission on one resource.
+    package init(_ permission: Permission, _ kind: ResourceKind, _ name: String) {
+        self.init(permission, kind, .name(name))
+    }
+
+    /// The permission for a lock, an election or a semaphore.
+    init(_ permission: Permission, _ lock: LockID) {
+        self.init(permission, lock.kind.resourceKind, lock.name)
+    }
+
+    /// The same permission for the resource with this name.
+    func scoped(to name: String) -> RequiredPermission { RequiredPermission(permission, kind, name) }
+
+    /// Requires a permission on a resource pattern in grant syntax. Returns nil if the pattern is invalid or
+    /// `*`.
+    package init?(_ permission: Permission, resource: String) {
+        guard let pattern = Grant([], to: resource), let kind = pattern.kind else { return nil }
+        self.init(permission, kind, pattern.isPrefix ? .all(pattern.names) : .name(pattern.name))
+    }
+}
+
+/// Checks requests against a principal's permissions at one log position.
+package struct Authorizer: Sendable {
+    let principal: Principal
+    /// Nil if the principal is unknown.
+    let permissions: Permissions?
+    /// False while commands are applied by the rules from before ``FormatLevel/owners``.
+    let checksOwners: Bool
+
+    var isKnown: Bool { if case .some = permissions { true } else { false } }
+
+    package func requireIdentity() throws(AccessRejection) {
+        if !isKnown { throw .unknownPrincipal }
+    }
+
+    /// Returns the rejection if the principal lacks any of these permissions, or nil if it has them all.
+    package func rejection(of requiredPermissions: [RequiredPermission]) -> AccessRejection? {
+        do throws(AccessRejection) {
+            try requireIdentity()
+            for requirement in requiredPermissions {
+                try require(requirement)
+                if requirement.kind != .kv { try requireForEquivalentNames(requirement) }
+            }
+            return nil
+        } catch { return error }
+    }
+
+    /// Nodes look up topics, inboxes and kinds as strings, and canonically equivalent strings compare equal,
+    /// so a denial must cover those too. Do not use this when applying commands: Unicode tables vary by
+    /// release.
+    private func requireForEquivalentNames(_ requirement: RequiredPermission) throws(AccessRejection) {
+        guard case .name(let name) = requirement.scope, !requirement.isConcealed,
+            permissions?.deniesEquivalent(of: name, requirement.permission, requirement.kind) == true
+        else { return }
+        throw .denied(user: principal.user, requirement.permission, requirement.kind, name: name)
+    }
+
+    /// Returns whether the caller may read a resource's history. A lease's owner is deleted with the lease,
+    /// so this requires a permission that does not depend on the owner.
+    package func allowsHistory(_ requirement: RequiredPermission) -> Bool {
+        guard requirement.kind == .leases, case .name(let id) = requirement.scope else {
+            return allows(requirement)
+        }
+        return permissions?.sharesLease(String(decoding: id, as: UTF8.self), for: .read) ?? false
+    }
+
+    package func allows(_ requirement: RequiredPermission) -> Bool {
+        permissions?.allows(requirement.permission, requirement.kind, requirement.scope) ?? false
+    }
+
+    fileprivate func require(all requiredPermissions: [RequiredPermission]) throws(AccessRejection) {
+        for requirement in requiredPermissions { try require(requirement) }
+    }
+
+    package func require(_ requirement: RequiredPermission) throws(AccessRejection) {
+        guard let permissions else { throw .unknownPrincipal }
+        guard !permissions.allows(requirement.permission, requirement.kind, requirement.scope) else { return }
+        let name: [UInt8] =
+            switch requirement.scope {
+            case .name(let name): name
+            case .all(let range): range.start
+            case .some: []
+            }
+        let isShown =
+            !requirement.isConcealed || permissions.allows(.read, requirement.kind, requirement.scope)
+        throw .denied(
+            user: principal.user, requirement.permission, requirement.kind, name: isShown ? name : [])
+    }
+
+    func require(_ permission: Permission, _ key: UnsafeRawBufferPointer) throws(AccessRejection) {
+        guard let permissions else { throw .unknownPrincipal }
+        guard unsafe !permissions.allows(permission, .kv, key) else { return }
+        throw unsafe .denied(user: principal.user, permission, .kv, name: [UInt8](key))
+    }
+
+    fileprivate func require(_ permission: Permission, _ lock: LockID) throws(AccessRejection) {
+        try require(RequiredPermission(permission, lock))
+    }
+
+    fileprivate func require(_ permission: Permission, key: [UInt8]) throws(AccessRejection) {
+        try require(RequiredPermission(permission, .kv, .name(key)))
+    }
+}
+
+extension LockKind {
+    /// The resource kind that grants use for this kind of lock.
+    package var resourceKind: ResourceKind {
+        switch self {
+        case .lock: .locks
+        case .election: .elections
+        case .semaphore: .semaphores
+        }
+    }
+}
+
+extension Access {
+    /// Returns an authorizer with the principal's permissions at the given time.
+    package func authorizer(_ principal: Principal, at time: WallTime, level: FormatLevel = .newest)
+        -> Authorizer
+    {
+        Authorizer(
+            principal: principal, permissions: permissions(of: principal, at: time, level: level),
+            checksOwners: level >= .owners
+        )
+    }
+}
+
+extension Keyspace {
+    /// Returns an authorizer with the principal's permissions at the current log position.
+    func authorizer(_ principal: Principal) -> Authorizer { access.authorizer(principal, at: lastTime) }
+
+    /// Returns the reason that the principal may not perform an operation, or nil if it may.
+    func denial(
+        of operation: borrowing OperationView, behind fences: [Fence], by authorizer: Authorizer
+    ) -> Rejection? {
+        // Users, roles and tokens are protected even while access control is disabled.
+        let isEnforced = unsafe access.isEnabled || operation.changesAccess
+        guard isEnforced, authorizer.isKnown || authorizer.principal != .node else { return nil }
+        do throws(AccessRejection) {
+            for fence in fences { try authorizer.require(.read, fence.lock) }
+            try unsafe require(operation, of: authorizer)
+            return nil
+        } catch { return .access(error) }
+    }
+
+    private func require(_ operation: borrowing OperationView, of authorizer: Authorizer)
+        throws(AccessRejection)
+    {
+        switch unsafe operation {
+        case .put(let put, let condition, let returnPrevious):
+            try unsafe authorizer.require(.write, put.key)
+            if condition != nil || returnPrevious { try unsafe authorizer.require(.read, put.key) }
+        case .delete(let key, let condition, let returnPrevious, let mustExist):
+            try unsafe authorizer.require(.write, key)
+            if condition != nil || returnPrevious || mustExist { try unsafe authorizer.require(.read, key) }
+        case .deleteRange(let start, let end):
+            let range = unsafe KeyRange(start: [UInt8](start), end: end.map { unsafe [UInt8]($0) })
+            try authorizer.require(RequiredPermission(.write, .kv, .all(range)))
+        case .increment(let key, _):
+            try unsafe authorizer.require(.write, key)
+            try unsafe authorizer.require(.read, key)
+        case .batch(let puts, let createOnly):
+            for index in unsafe puts.indices {
+                try unsafe authorizer.require(.write, puts[index].key)
+                if createOnly { try unsafe authorizer.require(.read, puts[index].key) }
+            }
+        case .compact(let revision):
+            // Compacting to revision zero changes nothing visible. Nodes propose it to continue freeing
+            // compacted history.
+            if revision > .zero { try authorizer.require(RequiredPermission(.admin, .cluster)) }
+        case .transaction(let transaction): try require(transaction, of: authorizer)
+        case .leasedPut(let put, let condition, let returnPrevious, let lease):
+            try unsafe authorizer.require(.write, put.key)
+            if condition != nil || returnPrevious { try unsafe authorizer.require(.read, put.key) }
+            try require(lease, of: authorizer)
+        case .coordinate(let command):
+            guard let requiredPermissions = requiredPermissions(of: command, by: authorizer) else { return }
+            try authorizer.requireIdentity()
+            try authorizer.require(all: requiredPermissions)
+        }
+    }
+
+    /// Requires the permissions of all branches, including nested ones. Otherwise a rejection would reveal
+    /// which branch was taken.
+    func require(_ transaction: Transaction, of authorizer: Authorizer) throws(AccessRejection) {
+        for condition in transaction.conditions {
+            switch condition {
+            case .value(let key, _, _), .revision(let key, _, _), .createRevision(let key, _, _),
+                .version(let key, _, _), .lease(let key, _, _):
+                try authorizer.require(.read, key: key)
+            case .count(let range, _, _): try authorizer.require(RequiredPermission(.read, .kv, .all(range)))
+            case .leaseExists(let id, _):
+                try authorizer.require(all: requiredPermissions(to: .read, lease: id, by: authorizer))
+            case .held(let fence, _): try authorizer.require(.read, fence.lock)
+            }
+        }
+        for step in transaction.then + (transaction.otherwise ?? []) {
+            switch step {
+            case .put(let key, _, let returnPrevious), .delete(let key, let returnPrevious):
+                try authorizer.require(.write, key: key)
+                if returnPrevious { try authorizer.require(.read, key: key) }
+            case .leasedPut(let key, _, let returnPrevious, let lease):
+                try authorizer.require(.write, key: key)
+                if returnPrevious { try authorizer.require(.read, key: key) }
+                try require(lease, of: authorizer)
+            case .deleteRange(let range): try authorizer.require(RequiredPermission(.write, .kv, .all(range)))
+            case .increment(let key, _):
+                try authorizer.require(.write, key: key)
+                try authorizer.require(.read, key: key)
+            case .get(let key): try authorizer.require(.read, key: key)
+            case .list(let range, _): try authorizer.require(RequiredPermission(.read, .kv, .all(range)))
+            case .transaction(let nested): try require(nested, of: authorizer)
+            case .enqueue(let queue, _): try authorizer.require(RequiredPermission(.write, .queues, queue))
+            case .acknowledge(let queue, _):
+                try authorizer.require(RequiredPermission(.acquire, .queues, queue))
+            }
+        }
+    }
+
+    /// Returns nil if the command needs no authentication.
+    private func requiredPermissions(of command: CoordinationCommand, by authorizer: Authorizer)
+        -> [RequiredPermission]?
+    {
+        switch command {
+        // Only nodes propose these.
+        case .timers, .agree, .abandon: nil
+        case .history: [RequiredPermission(.admin, .cluster)]
+        case .cancel(.id(let id)):
+            authorizer.checksOwners && id.wasSent(by: authorizer.principal.user)
+                ? [] : [RequiredPermission(.write, .requests)]
+        case .cancel(.key(_, let principal)):
+            principal == authorizer.principal.user ? [] : [RequiredPermission(.write, .requests)]
+        case .announce: [RequiredPermission(.write, .participants)]
+        case .act(let action):
+            action.value.requiredPermissions(in: self, by: authorizer).map {
+                authorizer.checksOwners
+                    ? $0 + requiredPermissions(toAttachTo: action.value.attachedLease, by: authorizer) : $0
+            }
+        }
+    }
+
+    func requiredPermissions(toAttachTo lease: String?, by authorizer: Authorizer) -> [RequiredPermission] {
+        lease.map { requiredPermissions(to: .acquire, lease: $0, by: authorizer) } ?? []
+    }
+
+    private func require(_ lease: LeaseChoice, of authorizer: Authorizer) throws(AccessRejection) {
+        if case .existing(let id) = lease {
+            try authorizer.require(all: requiredPermissions(toAttachTo: id, by: authorizer))
+        }
+    }
+}
+
+extension OperationView {
+    /// Whether the operation changes users, roles or tokens.
+    fileprivate var changesAccess: Bool {
+        switch unsafe self {
+        case .coordinate(.act(let action)): action.value is any AccessAction
+        default: false
+        }
+    }
+}
+
+extension Operation {
+    /// The format level that the cluster must have agreed on before this operation is proposed.
+    public var minLevel: FormatLevel {
+        guard case .coordinate(.act(let action)) = self else { return .first }
+        return type(of: action.value).minLevel
+    }
+
+    /// Returns the operation with any idempotency key that it cancels scoped to the principal's user.
+    public func scoped(by principal: Principal) -> Operation {
+        guard case .coordinate(.cancel(.key(let key, _))) = self else { return self }
+        return .coordinate(.cancel(.key(key, principal: principal.user)))
+    }
+}

@@ -1,0 +1,86 @@
+import Primitives
+
+// Classifies commands by whether they consume space. This does not affect how they are applied: free memory
+// and disk space differ between nodes, so the state machine never rejects a command for lack of them. The
+// node that accepts a write decides before proposing it.
+
+extension Operation {
+    /// Whether the operation adds to the stored data. Operations that delete, release, finish or renew
+    /// something do not count, because they must keep working when space runs out.
+    public var consumesSpace: Bool {
+        switch self {
+        case .put, .increment, .batch, .leasedPut: true
+        case .delete, .deleteRange, .compact: false
+        case .transaction(let transaction): transaction.consumesSpace
+        case .coordinate(let command): command.consumesSpace
+        case .fenced(_, let operation), .typed(_, let operation): operation.consumesSpace
+        }
+    }
+}
+
+extension Command {
+    /// Returns whether an encoded command adds to the stored data. True if it cannot be decoded.
+    public static func consumesSpace(encoded payload: [UInt8]) -> Bool {
+        (try? Command(decoding: payload))?.operation.consumesSpace ?? true
+    }
+}
+
+extension Transaction {
+    fileprivate var consumesSpace: Bool {
+        (then + (otherwise ?? [])).contains { step in
+            switch step {
+            case .put, .increment, .enqueue, .leasedPut: true
+            case .delete, .deleteRange, .get, .list, .acknowledge: false
+            case .transaction(let nested): nested.consumesSpace
+            }
+        }
+    }
+}
+
+extension CoordinationCommand {
+    fileprivate var consumesSpace: Bool {
+        switch self {
+        case .timers, .abandon, .history, .cancel, .agree: false
+        case .announce: true
+        case .act(let action): type(of: action.value).consumesSpace
+        }
+    }
+}
+
+// MARK: - Memory reserve
+
+extension Operation {
+    /// The approximate number of bytes that the operation adds to the state.
+    package var storedBytes: Int {
+        switch self {
+        case .coordinate(.act(let action)): return action.value.storedBytes
+        case .coordinate(let command): return command.estimatedRowBytes
+        case .fenced(_, let operation): return operation.storedBytes
+        default: return payloadSize
+        }
+    }
+}
+
+extension CoordinationCommand {
+    /// Its encoded size, plus the overhead of the few rows that a command creates.
+    var estimatedRowBytes: Int {
+        var writer = ByteWriter()
+        encode(into: &writer)
+        return writer.count + 4 * RowFootprint.rowOverhead
+    }
+}
+
+extension Keyspace {
+    /// Returns whether an operation can grow the state although `consumesSpace` is false. Such operations
+    /// finish work, so they are accepted when memory is full, but only until the node's memory reserve runs
+    /// out too.
+    package func usesReserve(_ operation: Operation) -> Bool {
+        switch operation {
+        case .fenced(_, let operation): usesReserve(operation)
+        case .coordinate(.act(let action)): action.value.usesReserve(in: self)
+        // With a budget, a new cache record evicts an old one.
+        case .coordinate(.cancel): !coordination.budget.isSet
+        default: false
+        }
+    }
+}

@@ -1,0 +1,29 @@
+// A semaphore is a lock with several permits. It is acquired and released by the actions of locks.
+
+package import Primitives
+
+/// Creates a semaphore or changes its number of permits, which may be fewer than are held.
+package struct PutSemaphore: LockAction {
+    package static let code = ActionCode(10, 5), consumesSpace = true
+    package var name = "", permits: UInt64 = 0
+    package var lock: LockID { LockID(.semaphore, name) }
+    package init() {}
+    package init(_ name: String, permits: UInt64) { (self.name, self.permits) = (name, permits) }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f("name", &name, .name.required)
+        try f("permits", &permits, .number(1...Int64(Limits.semaphorePermits)).required)
+    }
+
+    package var permission: RequiredPermission { RequiredPermission(.write, lock) }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
+        let stored = state.coordination.lock(lock)
+        guard stored != nil || state.hasCapacity else { throw .coordination(.full) }
+        var row = stored ?? LockRow()
+        row.permits = permits
+        state.coordination.set(lock, row)
+        state.coordination.markDirty(lock)
+        return .configured(permits: permits, held: row.held, isNew: stored == nil)
+    }
+}

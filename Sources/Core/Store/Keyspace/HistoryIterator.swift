@@ -1,0 +1,76 @@
+import Primitives
+
+// Iterates over the history by key and revision, for checkpoints and digests. The history is stored only in
+// revision order, so the iterator needs the keys that have any. Deleted keys have their own map, and the
+// caller collects the live ones while it scans all keys.
+
+extension Keyspace {
+    /// Only current records of this revision or later can have superseded versions in the history.
+    var firstRevisionWithHistory: Revision { events.first?.revision ?? Revision(.max) }
+}
+
+/// A resumable iterator over superseded versions and tombstones, in key order and from oldest to newest
+/// within a key.
+struct HistoryIterator: Sendable {
+    /// The current records that have history, in key order. Sharing them is safe because records are
+    /// immutable: see `Record`.
+    nonisolated(unsafe) private var changed: [Record]
+    /// The number of those records already visited.
+    private var done = 0
+    /// The key and revision of the record at which iteration was interrupted.
+    private var lastKey: [UInt8] = []
+    private var lastRevision: UInt64 = 0
+    private var isAtEnd = false
+
+    /// The number of a key's versions that are fetched at a time.
+    private static let batchSize = 1024
+
+    /// Creates an iterator. `changed` must be all current records with history, in key order.
+    init(_ changed: [Record] = []) { unsafe self.changed = changed }
+
+    /// Adds a current record with history. All must be added in key order before iteration starts.
+    mutating func add(_ record: Record) { unsafe changed.append(record) }
+
+    /// Calls `body` with the next records until it returns false. Every call must pass the same keyspace.
+    mutating func next(_ keyspace: Keyspace, _ body: (Record) -> Bool) {
+        if isAtEnd { return }
+        withExtendedLifetime(keyspace) {
+            var absent = unsafe SortedMap<ByKey>.Cursor(keyspace.deleted)
+            unsafe lastKey.withUnsafeBytes { unsafe absent.seek(atOrAfter: SearchKey($0)) }
+            while true {
+                let present = unsafe done < changed.count ? changed[done] : nil
+                let tombstone = unsafe absent.element?.takeUnretainedValue()
+                guard let head = HistoryIterator.first(present, tombstone) else {
+                    isAtEnd = true
+                    return
+                }
+                guard visit(head, of: keyspace, to: body) else { return }
+                if head === tombstone { unsafe absent.next() } else { done += 1 }
+            }
+        }
+    }
+
+    private static func first(_ a: Record?, _ b: Record?) -> Record? {
+        guard let a, let b else { return a ?? b }
+        return unsafe SearchKey.compare(a.key, b.key) < 0 ? a : b
+    }
+
+    /// Calls `body` with a key's superseded versions, and its tombstone if it is deleted. Returns false if
+    /// `body` stops the iteration.
+    private mutating func visit(_ head: Record, of keyspace: Keyspace, to body: (Record) -> Bool) -> Bool {
+        let high = head.isTombstone ? UInt64.max : head.modRevision.rawValue
+        let isResuming = unsafe lastKey.withUnsafeBytes { unsafe SearchKey.compare($0, head.key) == 0 }
+        var low = isResuming ? lastRevision + 1 : 0
+        while true {
+            let (records, more) = keyspace.events.versions(
+                of: head, from: low, to: high, limit: HistoryIterator.batchSize)
+            for record in records where !body(record) {
+                lastKey = unsafe [UInt8](record.key)
+                lastRevision = record.modRevision.rawValue
+                return false
+            }
+            guard more, let last = records.last else { return true }
+            low = last.modRevision.rawValue + 1
+        }
+    }
+}

@@ -1,0 +1,46 @@
+import Primitives
+
+// The log time follows the leader's clock and never decreases by itself. A clock that runs ahead, for example
+// because a local-time hardware clock was read as UTC, moves the log time into the future. Once the clock is
+// corrected, the leader commits a command that rewinds the log time and corrects the affected timestamps.
+
+extension Keyspace {
+    /// Rewinds the log time to `time`. Later timestamps keep their order and spacing, and none remains in the
+    /// future.
+    mutating func rewindTime(to time: WallTime) {
+        let error = lastTime.milliseconds - time.milliseconds
+        guard error > 0 else { return }
+        lastTime = time
+        completeHistory()
+        events.rewind(to: time, by: error)
+        coordination.rewindTasks(to: time, by: error)
+        coordination.rewindSchedules(to: time, by: error)
+    }
+}
+
+extension WallTime {
+    /// Corrects a time that came from a clock that was `error` milliseconds ahead. Times up to `time` are
+    /// assumed correct.
+    func rewound(to time: WallTime, by error: Int64) -> WallTime {
+        self > time ? WallTime(milliseconds: milliseconds - error) : self
+    }
+}
+
+extension Coordination {
+    /// Ready tasks are ordered by due time, so tasks with a future time would otherwise wait behind all new
+    /// ones.
+    fileprivate mutating func rewindTasks(to time: WallTime, by error: Int64) {
+        var early: [TaskID] = []
+        forEach(RowKey(.readyTask)) { key, _ in
+            if key.dueTime > time.milliseconds { early.append(TaskID(key.lastNumber)) }
+            return true
+        }
+        for id in early {
+            guard var task = task(id) else { continue }
+            remove(.ready(task))
+            task.due = task.due.rewound(to: time, by: error)
+            set(.ready(task))
+            set(.task(id), task)
+        }
+    }
+}

@@ -1,0 +1,199 @@
+// A type declares its fields once. Its binary encoding in the log and in rows, its JSON and its request
+// parameters are all derived from that declaration.
+
+package import Primitives
+
+/// A value that is encoded as the sequence of its fields.
+package protocol FieldCodable: BinaryCodable {
+    /// Creates a value with every field at its default.
+    init()
+    /// Passes the fields, always in the same order, to a visitor that encodes, decodes or describes them.
+    mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure)
+}
+
+/// A visitor of a value's fields. An encoder reads them and a decoder sets them.
+package protocol FieldVisitor {
+    associatedtype Failure: Error
+    /// Visits a field that is exposed in the API. A decoder validates it against the rule, unless it is
+    /// omitted.
+    mutating func callAsFunction<Value: FieldValue>(
+        _ name: String, _ value: inout Value, _ rule: FieldRule, _ hint: String
+    ) throws(Failure)
+    /// Visits a list of values of one type.
+    mutating func list<Element: FieldCodable>(_ name: String, _ elements: inout [Element]) throws(Failure)
+    /// Visits a field that is only in the binary encoding.
+    mutating func hidden<Value: BinaryCodable>(_ value: inout Value) throws(Failure)
+    /// Validates a condition on several fields.
+    mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
+}
+
+extension FieldVisitor {
+    package mutating func callAsFunction(
+        _ name: String, _ value: inout some FieldValue, _ rule: FieldRule = .any
+    ) throws(Failure) {
+        try self(name, &value, rule, "")
+    }
+}
+
+/// The validation rule of a field.
+package struct FieldRule: Sendable, Equatable {
+    package enum Kind: Sendable, Equatable {
+        case any
+        case number(ClosedRange<Int64>)
+        /// A duration in milliseconds. Parameters use a format such as `30s`.
+        case duration(ClosedRange<Int64>)
+        /// A string or bytes with a length in this range.
+        case bytes(ClosedRange<Int>)
+        /// A resource name.
+        case name
+        /// A lease id.
+        case lease
+    }
+
+    package let kind: Kind
+    /// Whether a request must supply the field.
+    package private(set) var isRequired = false
+
+    package static let any = FieldRule(kind: .any), name = FieldRule(kind: .name),
+        lease = FieldRule(kind: .lease)
+    package static func number(_ range: ClosedRange<Int64>) -> FieldRule { FieldRule(kind: .number(range)) }
+    package static func duration(_ range: ClosedRange<Int64>) -> FieldRule {
+        FieldRule(kind: .duration(range))
+    }
+    package static func bytes(_ range: ClosedRange<Int>) -> FieldRule { FieldRule(kind: .bytes(range)) }
+
+    /// The time to live of a lease in milliseconds. Requests may specify one second to one day.
+    package static let lifetime = FieldRule.duration(1...Limits.queueMilliseconds).limitingRequests(
+        from: 1_000, to: 86_400_000)
+
+    /// The range that requests may specify, if it is narrower than the range that the store accepts.
+    package private(set) var requestRange: ClosedRange<Int64>?
+
+    package func limitingRequests(from minimum: Int64, to maximum: Int64 = Limits.queueMilliseconds)
+        -> FieldRule
+    {
+        var rule = self
+        rule.requestRange = minimum...maximum
+        return rule
+    }
+
+    package var required: FieldRule {
+        var rule = self
+        rule.isRequired = true
+        return rule
+    }
+
+    package func allows(_ apiValue: APIValue) -> Bool {
+        switch (kind, apiValue) {
+        case (.number(let range), .number(let number)), (.duration(let range), .number(let number)):
+            range ~= number
+        case (.bytes(let range), .text(let text)): range ~= text.utf8.count
+        case (.bytes(let range), .bytes(let bytes)): range ~= bytes.count
+        case (.name, .text(let text)): Limits.isValidName(text)
+        case (.lease, .text(let text)): Limits.isValidLeaseID(text)
+        default: apiValue == .null || kind == .any
+        }
+    }
+}
+
+/// A value with a binary encoding.
+package protocol BinaryCodable: Sendable {
+    func encode(into writer: inout ByteWriter)
+    init(reading reader: inout ByteReader) throws(ByteReaderError)
+}
+
+/// A type that can be used for a field that is exposed in the API.
+package protocol FieldValue: BinaryCodable, Equatable {
+    static var fieldType: FieldType { get }
+    /// All possible values of a string enum. Empty for other types.
+    static var allowedValues: [String] { get }
+    var apiValue: APIValue { get }
+    /// Converts an API value. Returns nil if it is not valid for this type.
+    init?(_ apiValue: APIValue)
+}
+
+extension FieldValue {
+    package static var allowedValues: [String] { [] }
+}
+
+/// The type of a field in JSON.
+package enum FieldType: Sendable { case flag, number, text, bytes, time }
+
+/// The value of a field as it appears in the API.
+package enum APIValue: Sendable, Equatable {
+    case null
+    case flag(Bool)
+    case number(Int64)
+    case text(String)
+    case bytes([UInt8])
+    case time(WallTime)
+}
+
+extension FieldCodable {
+    /// Creates a default value and lets the closure set some fields.
+    package init(_ configure: (inout Self) -> Void) {
+        self.init()
+        configure(&self)
+    }
+}
+
+// MARK: - Binary encoding
+
+extension FieldCodable {
+    package func encode(into writer: inout ByteWriter) {
+        var copy = self
+        copy.fields(&writer)
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        self.init()
+        try fields(&reader)
+    }
+}
+
+extension ByteWriter: FieldVisitor {
+    package typealias Failure = Never
+
+    package mutating func callAsFunction(
+        _: String, _ value: inout some FieldValue, _: FieldRule, _: String
+    ) { value.encode(into: &self) }
+
+    package mutating func list(_: String, _ elements: inout [some FieldCodable]) {
+        varint(UInt64(elements.count))
+        for element in elements { element.encode(into: &self) }
+    }
+
+    package mutating func hidden(_ value: inout some BinaryCodable) { value.encode(into: &self) }
+
+    package mutating func check(_: Bool, _: String, _: String) {}
+}
+
+extension ByteReader: FieldVisitor {
+    package typealias Failure = ByteReaderError
+
+    package mutating func callAsFunction<Value: FieldValue>(
+        _: String, _ value: inout Value, _ rule: FieldRule, _: String
+    ) throws(ByteReaderError) {
+        let defaultValue = value
+        value = try Value(reading: &self)
+        if rule.kind == .any || value == defaultValue && !rule.isRequired { return }
+        guard rule.allows(value.apiValue) else { throw .malformed }
+    }
+
+    package mutating func list<Element: FieldCodable>(
+        _: String, _ elements: inout [Element]
+    ) throws(ByteReaderError) {
+        elements = []
+        for _ in 0..<(try count()) { elements.append(try Element(reading: &self)) }
+    }
+
+    package mutating func hidden<Value: BinaryCodable>(_ value: inout Value) throws(ByteReaderError) {
+        value = try Value(reading: &self)
+    }
+
+    package mutating func check(
+        _ holds: Bool, _: String, _: String
+    ) throws(ByteReaderError) {
+        guard holds else { throw .malformed }
+    }
+}

@@ -1,0 +1,242 @@
+// Recovery of the log from its segment files. The rules are in WAL.docc/LogFormat.md.
+
+public import Consensus
+import Primitives
+
+/// The result of recovery.
+public struct Recovered: Sendable, Equatable {
+    /// The newest hard state; zeros if there was none. Its commit index never exceeds the log's last index.
+    public var hardState: HardState
+    /// The terms of the log's entries, from `base` (before the first entry) to the last one.
+    public var log: LogTerms
+    /// The configurations among the entries, ascending by index.
+    public var configurations: [IndexedConfiguration]
+    /// Messages for the operator about truncations, repairs and cleanups.
+    public var notes: [String]
+    /// Whether the newest segment's file was truncated, so that acknowledged entries and votes may be
+    /// missing.
+    public var isTruncated = false
+}
+
+/// Reads the whole log and changes nothing.
+struct LogRecovery<D: Disk> {
+    let disk: D
+    let directory: String
+    let identity: DirectoryIdentity
+    let limits: Limits
+
+    /// Every file name in the directory.
+    private(set) var names: [String] = []
+    /// The live segments, oldest first.
+    private(set) var segments: [Segment] = []
+    /// Segments made obsolete by a later reset.
+    private(set) var obsolete: [Segment] = []
+    private(set) var metadata = LogMetadata(after: .origin)
+    private(set) var configurations: [IndexedConfiguration] = []
+    private(set) var notes: [String] = []
+    /// Whether the newest segment's file is shorter than its recorded size.
+    private(set) var isTruncated = false
+    /// Where the newest segment's records end, and the last one's checksum.
+    private(set) var end = 0
+    private(set) var chain: UInt32 = 0
+    /// Whether an entry overwrote entries of removed segments, which means that a compaction was interrupted.
+    /// This segment is then skipped too, and the log begins in a later one.
+    private var isCompactionInterrupted = false
+    private var headers: [(header: SegmentHeader, checksum: UInt32)] = []
+
+    init(disk: D, directory: String, identity: DirectoryIdentity, limits: Limits) throws(WALError) {
+        self.disk = disk
+        self.directory = directory
+        self.identity = identity
+        self.limits = limits
+        do throws(WALError) {
+            try withWALError { () throws(DiskError) in
+                try disk.syncDirectory(directory)
+                names = try disk.list(directory)
+            }
+            try openSegments()
+            try dropObsolete()
+            for position in segments.indices { try scan(position) }
+            try validate()
+        } catch {
+            close()
+            throw error
+        }
+    }
+
+    /// The result for the caller.
+    var recovered: Recovered {
+        Recovered(
+            hardState: metadata.hardState ?? HardState(), log: metadata.terms, configurations: configurations,
+            notes: notes, isTruncated: isTruncated)
+    }
+
+    /// Closes all files.
+    func close() {
+        for segment in segments + obsolete { disk.close(segment.file) }
+    }
+
+    private mutating func openSegments() throws(WALError) {
+        let sequences = names.compactMap { SegmentDirectory<D>.number(in: $0, suffix: ".log") }.sorted()
+        guard let newest = sequences.last else { throw .absent(directory: directory) }
+        for sequence in sequences {
+            let path = directory + "/" + SegmentDirectory<D>.segmentName(sequence)
+            let file = try withWALError { () throws(DiskError) in try disk.open(path) }
+            var sector = [UInt8](repeating: 0, count: SegmentHeader.byteCount)
+            do throws(WALError) {
+                let (size, count) = try withWALError { () throws(DiskError) in
+                    if sequence == newest { try disk.syncAndDropCache(file) }
+                    return (try disk.size(of: file), try disk.read(file, at: 0, into: &sector))
+                }
+                let found = try SegmentHeader.decode(
+                    Array(sector[..<count]), sequence: sequence, identity: identity, file: path)
+                if sequence == newest && size < found.header.capacity {
+                    isTruncated = true
+                    if isPlanted(.cutLogVotes) { isTruncated = false }
+                    notes.append(
+                        "\(path) was \(found.header.capacity) bytes long and now is \(size): what the node "
+                            + "acknowledged may be missing")
+                }
+                headers.append(found)
+                segments.append(Segment(sequence: sequence, file: file, size: size, base: found.header.base))
+            } catch {
+                disk.close(file)
+                throw error
+            }
+        }
+    }
+
+    /// Sets aside the segments before the latest reset, and checks that the others have no gap.
+    private mutating func dropObsolete() throws(WALError) {
+        let first = headers.lastIndex { $0.header.isReset } ?? 0
+        obsolete = Array(segments[..<first])
+        segments.removeFirst(first)
+        headers.removeFirst(first)
+        for (older, newer) in zip(segments, segments.dropFirst()) where newer.sequence != older.sequence + 1 {
+            throw .corrupt(
+                file: directory + "/" + SegmentDirectory<D>.segmentName(older.sequence + 1), offset: 0,
+                reason: "the segment is missing")
+        }
+        metadata = LogMetadata(after: segments[0].base)
+        if first > 0 { notes.append("the log restarts after \(segments[0].base): older segments removed") }
+    }
+
+    private mutating func scan(_ position: Int) throws(WALError) {
+        let segment = segments[position]
+        let isLast = position == segments.count - 1
+        if isCompactionInterrupted {
+            isCompactionInterrupted = false
+            let hardState = metadata.hardState
+            metadata = LogMetadata(after: segment.base)
+            metadata.hardState = hardState
+            configurations = []
+            notes.append("an interrupted compaction was completed: the log begins after \(segment.base)")
+        }
+        guard position == 0 || segment.base == metadata.terms.last else {
+            throw corrupt(
+                segment, 0, "it follows \(segment.base), but the log ends at \(metadata.terms.last)")
+        }
+        let window = FileWindow(segment.file, size: segment.size, chunk: limits.readBytes)
+        var scanner = SegmentScanner(
+            window, sequence: segment.sequence, identity: identity, offset: SegmentHeader.byteCount,
+            chain: headers[position].checksum)
+        let expectedEnd = isLast ? nil : headers[position + 1].header.previousEnd
+        while scanner.offset != expectedEnd {
+            let found = try withWALError { () throws(DiskError) in try scanner.next(on: disk) }
+            guard let found else { break }
+            try replay(found, in: segment, bytes: scanner.window.bytes)
+        }
+        if isLast {
+            var proof = try withWALError { () throws(DiskError) in try scanner.proofOfLoss(on: disk) }
+            if isPlanted(.takesDamageForTornTail) { proof = nil }
+            if let proof {
+                throw corrupt(
+                    segment, scanner.offset, "the record at \(proof) shows that this data was durable")
+            }
+            (end, chain) = (scanner.offset, scanner.chain)
+            let isTorn = try withWALError { () throws(DiskError) in try scanner.isTorn(on: disk) }
+            if isPlanted(.refusesTornTail), isTorn { throw corrupt(segment, scanner.offset, "torn") }
+            if isTorn {
+                notes.append(
+                    """
+                    the log was truncated after \(metadata.terms.last): the discarded data was never \
+                    acknowledged
+                    """
+                )
+            }
+        } else if scanner.offset != expectedEnd || scanner.chain != headers[position + 1].header.previous {
+            throw corrupt(
+                segment, scanner.offset, "the next segment says the records end at \(expectedEnd ?? 0)")
+        }
+    }
+
+    private mutating func replay(
+        _ found: FoundRecord, in segment: Segment, bytes: [UInt8]
+    ) throws(WALError) {
+        let header = found.header
+        switch header.kind {
+        case .restart:
+            break
+        case .hardState:
+            guard header.length == 8 else { throw corrupt(segment, found.offset, "malformed hard state") }
+            let vote: UInt64 = load(bytes, at: found.payload)
+            metadata.hardState = HardState(
+                term: Term(header.term), vote: vote == 0 ? nil : NodeID(vote), commit: LogIndex(header.index))
+        case .entry:
+            let (index, term) = (LogIndex(header.index), Term(header.term))
+            let terms = metadata.terms
+            if index <= terms.base.index && !headers[0].header.isReset { isCompactionInterrupted = true }
+            guard !isCompactionInterrupted else { return }
+            guard Entry.Kind(rawValue: header.entryKind) != nil, index > terms.base.index,
+                index <= terms.lastIndex.next, term >= (terms.term(at: index.previous) ?? .zero),
+                index > (metadata.hardState?.commit ?? .zero)
+            else {
+                throw corrupt(segment, found.offset, "entry \(index) of term \(term) cannot be here")
+            }
+            while let last = configurations.last, last.index >= index { configurations.removeLast() }
+            if header.entryKind == Entry.Kind.configuration.rawValue {
+                let payload = Array(bytes[found.payload..<found.payload + Int(header.length)])
+                guard let configuration = try? Configuration(decoding: payload) else {
+                    throw corrupt(segment, found.offset, "malformed configuration")
+                }
+                configurations.append(IndexedConfiguration(index: index, configuration: configuration))
+            }
+            let mark = LogMetadata.Mark(
+                index: index, sequence: segment.sequence, offset: found.offset, chain: found.chain)
+            metadata.add(
+                index: index, term: term, at: mark, bytes: header.recordBytes, spacing: limits.markSpacing)
+        }
+    }
+
+    /// Runs the checks that need the whole log.
+    private mutating func validate() throws(WALError) {
+        let last = metadata.terms.last
+        guard !isCompactionInterrupted else {
+            throw corrupt(segments[segments.count - 1], end, "the entries before this segment are missing")
+        }
+        var state = metadata.hardState ?? HardState()
+        guard state.commit <= last.index else {
+            throw corrupt(
+                segments[segments.count - 1], end,
+                "the log ends at index \(last.index), but \(state.commit) is known to be committed")
+        }
+        if state.term < last.term {
+            notes.append("term raised from \(state.term) to \(last.term), the last entry's")
+            state = HardState(term: last.term, vote: nil, commit: state.commit)
+            metadata.hardState = state
+        }
+    }
+
+    private func corrupt(_ segment: Segment, _ offset: Int, _ reason: String) -> WALError {
+        .corrupt(file: segment.file.path, offset: offset, reason: reason)
+    }
+}
+
+/// Runs a disk operation during opening or creation, converting its error to a ``WALError``.
+func withWALError<Result>(_ body: () throws(DiskError) -> Result) throws(WALError) -> Result {
+    do {
+        return try body()
+    } catch {
+        throw error.isNoSpace ? .noSpace(error) : .disk(error)
+    }
+}

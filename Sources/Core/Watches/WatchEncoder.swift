@@ -1,0 +1,169 @@
+// Encodes watch streams. Everything that a client receives, except errors, is written here.
+
+import JSON
+import Primitives
+import Store
+import WatchProtocol
+
+/// Changes of one revision that are sent together on a stream, each with the index of the range that it
+/// matched.
+struct Selection: Hashable, Sendable {
+    struct Hit: Hashable, Sendable {
+        var part: Int
+        /// The change's index in the store's event log.
+        var changeIndex: Int
+    }
+
+    /// Ordered by range, then by key.
+    var hits: [Hit] = []
+    /// Whether more of the same revision follows in another chunk.
+    var more = false
+}
+
+enum WatchEncoder {
+    /// Encodes changes of one revision, one line per matching range. Every line but the revision's last has
+    /// `more` set, so a client can tell when it has the whole revision.
+    static func lines(
+        _ selection: Selection, of revision: Revision, for filter: WatchFilter, in keyspace: Keyspace
+    ) -> [UInt8] {
+        var output: [UInt8] = []
+        var rest = selection.hits[...]
+        while let first = rest.first {
+            let end = rest.firstIndex { $0.part != first.part } ?? rest.endIndex
+            let part = filter.parts[first.part]
+            let hits = rest[rest.startIndex..<end]
+            rest = rest[end...]
+            let more = selection.more || !rest.isEmpty
+            let time = keyspace.change(at: first.changeIndex).time
+            line("change", id: more ? nil : revision, filter.format, to: &output) { json in
+                head(revision, time, part.id, to: &json)
+                json.name("events")
+                json.beginArray()
+                for hit in hits { event(at: hit.changeIndex, of: part, in: keyspace, to: &json) }
+                json.endArray()
+                if more { json.field("more", true) }
+            }
+        }
+        return output
+    }
+
+    /// Encodes an empty final line for a revision, for when `more` was sent but no further change matched.
+    static func end(of revision: Revision, for filter: WatchFilter) -> [UInt8] {
+        var output: [UInt8] = []
+        line("change", id: revision, filter.format, to: &output) { json in
+            head(revision, nil, filter.parts[filter.parts.count - 1].id, to: &json)
+            json.name("events")
+            json.beginArray()
+            json.endArray()
+        }
+        return output
+    }
+
+    /// Writes one change.
+    private static func event(
+        at changeIndex: Int, of part: WatchRange, in keyspace: Keyspace, to json: inout JSONWriter
+    ) {
+        let change = keyspace.change(at: changeIndex)
+        json.beginObject()
+        json.field("type", change.isDelete ? "delete" : "put")
+        json.bytesField("key", change.row.key)
+        if !change.isDelete {
+            if !part.isKeysOnly { json.bytesField("value", change.row.value) }
+            json.field("create_revision", change.row.createRevision)
+            json.field("version", change.row.version)
+            if let lease = change.row.lease { json.field("lease", lease) }
+        } else {
+            json.field("cause", change.row.lease.map { "lease:\($0)" } ?? "user")
+        }
+        if part.withPrevious, let previous = keyspace.previousRow(at: changeIndex) {
+            json.name("prev")
+            item(previous, withValue: !part.isKeysOnly, to: &json)
+        }
+        json.endObject()
+    }
+
+    /// Encodes some of a stream's initial items.
+    static func items(
+        _ rows: [Row], at revision: Revision, of part: WatchRange, _ format: WatchFormat
+    ) -> [UInt8] {
+        var output: [UInt8] = []
+        line("change", id: nil, format, to: &output) { json in
+            head(revision, nil, part.id, to: &json)
+            json.name("items")
+            json.beginArray()
+            for row in rows { item(row, withValue: !part.isKeysOnly, to: &json) }
+            json.endArray()
+            json.field("snapshot", true)
+        }
+        return output
+    }
+
+    private static func item(_ row: Row, withValue: Bool, to json: inout JSONWriter) {
+        json.beginObject()
+        json.bytesField("key", row.key)
+        if withValue { json.bytesField("value", row.value) }
+        json.field("revision", row.modRevision)
+        json.field("create_revision", row.createRevision)
+        json.field("version", row.version)
+        if let lease = row.lease { json.field("lease", lease) }
+        json.endObject()
+    }
+
+    /// Encodes a bookmark, which says that everything up to a revision has been sent.
+    static func bookmark(
+        _ revision: Revision, at wall: WallTime, _ format: WatchFormat, endsSnapshot: Bool = false
+    ) -> [UInt8] {
+        var output: [UInt8] = []
+        line("bookmark", id: revision, format, to: &output) { json in
+            json.field("bookmark", revision)
+            if endsSnapshot { json.field("snapshot_end", true) }
+            json.field("time", wall.rfc3339)
+        }
+        return output
+    }
+
+    /// Encodes the heartbeat of a stream that starts at a future revision and therefore has no bookmark yet.
+    static func waiting(for revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
+        guard format == .lines else { return Array(": hb\n\n".utf8) }
+        var output: [UInt8] = []
+        line("", id: nil, format, to: &output) { json in
+            json.field("waiting_for", revision)
+            json.field("time", wall.rfc3339)
+        }
+        return output
+    }
+
+    /// Encodes the shutdown message. `revision` is the last one that was sent completely.
+    static func bye(after revision: Revision?, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
+        var output: [UInt8] = []
+        if format == .events { output += Array("retry: 1000\n".utf8) }
+        line("bye", id: revision, format, to: &output) { json in
+            json.field("bye", "shutting_down")
+            if let revision { json.field("bookmark", revision) }
+            json.field("time", wall.rfc3339)
+        }
+        return output
+    }
+
+    private static func head(
+        _ revision: Revision, _ time: WallTime?, _ id: String?, to json: inout JSONWriter
+    ) {
+        if let id { json.field("watch", id) }
+        json.field("revision", revision)
+        if let time { json.field("time", time.rfc3339) }
+    }
+
+    private static func line(
+        _ event: String, id: Revision?, _ format: WatchFormat, to output: inout [UInt8],
+        _ members: (inout JSONWriter) -> Void
+    ) {
+        if format == .events {
+            if let id { output += "id: \(id)\n".utf8 }
+            output += "event: \(event)\ndata: ".utf8
+        }
+        var json = JSONWriter(continuing: output)
+        output = []
+        format.write(to: &json, members)
+        output = json.take()
+    }
+}

@@ -1,0 +1,477 @@
+// Routes for users, roles and tokens.
+
+import HTTP
+import JSON
+import Primitives
+package import Store
+
+extension RouteEntry {
+    static let access: [RouteEntry] =
+        [
+            read("getAuth", "/auth", .authenticated) { _, _ throws(Problem) in
+                .lookup { keyspace, _ in
+                    .json { json in
+                        json.field("enabled", keyspace.access.isEnabled)
+                        json.field("has_administrator", keyspace.access.isBootstrapped)
+                    }
+                }
+            },
+            RouteEntry(
+                "switchAuth", .put, "/auth", .of(SetAccessEnabled.self), [.enabled] + Parameter.routing
+            ) { api, request throws(Problem) in
+                guard request.parameters[.enabled] != nil else {
+                    throw request.parameters.missing(.enabled, "true or false")
+                }
+                let isEnabled = try request.parameters.flag(.enabled)
+                return .write(
+                    try plan(
+                        SetAccessEnabled { $0.isEnabled = isEnabled }, .put, request, api, allowsHold: false
+                    ) {
+                        _ in
+                        .json { $0.field("enabled", isEnabled) }
+                    })
+            },
+            secret(
+                "bootstrap", .post, "/auth/bootstrap", .anonymous, BootstrapAccess.self, createsToken: true,
+                render: { token($0.output, $1) }
+            ) { api, request throws(Problem) in
+                let body = try parseBody(request, api, ["user", "password"])
+                let user = try body.name("user", or: "root")
+                return (
+                    try body.password().map { .plain($0) },
+                    { secrets in
+                        BootstrapAccess {
+                            ($0.user, $0.password) = (user, secrets.password)
+                            $0.token = newToken(secrets, name: "bootstrap")
+                        }
+                    }
+                )
+            },
+            secret(
+                "login", .post, "/auth/login", .authenticated, CreateToken.self, createsToken: true,
+                render: { token($0.output, $1) }
+            ) { api, request throws(Problem) in
+                let body = try parseBody(request, api, ["user", "password", "ttl"])
+                let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
+                return (
+                    nil,
+                    { secrets in
+                        CreateToken {
+                            $0.user = secrets.caller?.user ?? ""
+                            $0.token = newToken(secrets, name: "login")
+                            ($0.token.timeToLive, $0.token.isLogin) = (ttl, true)
+                        }
+                    }
+                )
+            },
+            secret(
+                "logout", .post, "/auth/logout", .authenticated, RevokeToken.self, createsToken: false,
+                render: { _, _ in .raw(HTTP.Response(status: 204)) }
+            ) { _, _ throws(Problem) in
+                (nil, { secrets in RevokeToken { $0.id = secrets.caller?.token ?? "" } })
+            },
+            read("whoAmI", "/auth/whoami", .authenticated) { _, _ throws(Problem) in
+                .lookup { keyspace, _ in .json { write(reader: keyspace, to: &$0) } }
+            },
+            read("checkRight", "/auth/check", .authenticated, [.action, .resource]) {
+                _, request throws(Problem) in
+                let actions = Permission.allowedValues.joined(separator: ", ")
+                guard let action = try request.parameters.text(.action) else {
+                    throw request.parameters.missing(.action, "one of \(actions)")
+                }
+                guard let permission = Permission(.text(action)) else {
+                    throw request.parameters.invalid(.action, Array(action.utf8), "must be one of \(actions)")
+                }
+                guard let resource = try request.parameters.text(.resource) else {
+                    throw request.parameters.missing(.resource, "for example kv:app/db")
+                }
+                guard let required = RequiredPermission(permission, resource: resource) else {
+                    throw request.parameters.invalid(
+                        .resource, Array(resource.utf8), "must look like \(resourceExamples)")
+                }
+                return .lookup { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(required)) }
+                }
+            },
+            audit,
+        ] + users + roles + tokens + rateLimits + quotas
+
+    // MARK: Users
+
+    private static let users: [RouteEntry] = [
+        list("listUsers", "/auth/users", .read(.auth), named: \.name, write: { write($0, to: &$1) }) {
+            $0.users(after: $1, limit: $2)
+        },
+        read("getUser", "/auth/users/{user}", .read(.auth)) { api, request throws(Problem) in
+            let name = try api.resourceName("user", request)
+            return .lookup { keyspace, _ in
+                guard let user = keyspace.access.users[name] else {
+                    return .rejected(.access(.userNotFound(name)))
+                }
+                return .json { write(user, to: &$0) }
+            }
+        },
+        secret(
+            "putUser", .put, "/auth/users/{user}", .authenticated, PutUser.self, createsToken: false,
+            render: { reply, _ in
+                .json(reply.output.isNew ? 201 : 200) { $0.field("name", reply.output.name) }
+            }
+        ) { api, request throws(Problem) in
+            let name = try api.resourceName("user", request)
+            guard Access.isValidName(name) else { throw Problem(.badRequest, "a user name \(nameRule)") }
+            let body = try parseBody(request, api, ["password", "password_hash", "roles"])
+            let roles = try body.names("roles")
+            let hash = try body.hash(maxMemory: api.settings.limits.passwordHashBytes)
+            let removesPassword = body.json["password"] == .null
+            let password = removesPassword ? nil : try body.password()
+            guard password == nil && !removesPassword || hash == nil else {
+                throw Problem.invalid("password_hash", "and password are mutually exclusive")
+            }
+            return (
+                password.map { .plain($0) } ?? hash.map { .hashed($0) },
+                { secrets in
+                    PutUser {
+                        $0.user = name
+                        $0.password = secrets.password ?? hash.map { Redacted(Array($0.text.utf8)) }
+                        ($0.roles, $0.removesPassword) = (roles, removesPassword)
+                    }
+                }
+            )
+        },
+        write("deleteUser", .delete, "/auth/users/{user}", DeleteUser.self, isFenced: false) {
+            reply in .json { $0.field("deleted", reply.output.name) }
+        },
+    ]
+
+    private static func write(_ user: AccessUser, to json: inout JSONWriter) {
+        json.field("name", user.name)
+        json.names("roles", user.roles)
+        json.field("has_password", user.password != nil)
+        json.field("created_at", user.createdAt.rfc3339)
+    }
+
+    private static func write(reader keyspace: Keyspace, to json: inout JSONWriter) {
+        json.field("enabled", keyspace.access.isEnabled)
+        let user = keyspace.reader.flatMap { keyspace.access.users[$0.user] }
+        json.field("user", user?.name)
+        guard let user else { return }
+        json.names("roles", user.roles)
+        guard let token = keyspace.reader?.token.flatMap({ keyspace.access.tokens[$0] }) else { return }
+        json.name("token")
+        json.beginObject()
+        write(token, to: &json)
+        json.endObject()
+    }
+
+    // MARK: Roles
+
+    private static let roles: [RouteEntry] = [
+        list("listRoles", "/auth/roles", .read(.auth), named: \.name, write: { write($0, to: &$1) }) {
+            $0.roles(after: $1, limit: $2)
+        },
+        read("getRole", "/auth/roles/{role}", .read(.auth)) { api, request throws(Problem) in
+            let name = try api.resourceName("role", request)
+            return .lookup { keyspace, _ in
+                guard let role = keyspace.access.role(name) else {
+                    return .rejected(.access(.roleNotFound(name)))
+                }
+                return .json { write(role, to: &$0) }
+            }
+        },
+        write(
+            "putRole", .put, "/auth/roles/{role}", .of(PutRole.self),
+            render: { (reply: Reply<PutRole>) in
+                .json(reply.output.isNew ? 201 : 200) { json in
+                    json.field("name", reply.output.name)
+                    write(reply.action.grants, to: &json)
+                }
+            }
+        ) { api, request throws(Problem) in
+            let name = try api.resourceName("role", request)
+            guard Access.isValidName(name) else { throw Problem(.badRequest, "a role name \(nameRule)") }
+            let grants = try parseBody(request, api, ["grants"]).grants()
+            return PutRole { ($0.role, $0.grants) = (name, grants) }
+        },
+        write("deleteRole", .delete, "/auth/roles/{role}", DeleteRole.self, isFenced: false) {
+            reply in .json { $0.field("deleted", reply.output.name) }
+        },
+    ]
+
+    private static func write(_ role: AccessRole, to json: inout JSONWriter) {
+        json.field("name", role.name)
+        write(role.grants, to: &json)
+    }
+
+    private static func write(_ grants: [Grant], to json: inout JSONWriter) {
+        json.name("grants")
+        json.beginArray()
+        for grant in grants {
+            json.beginObject()
+            json.field("resource", grant.resource)
+            json.names("actions", grant.permissions.all.map(\.word))
+            if grant.isDenial { json.field("deny", true) }
+            json.endObject()
+        }
+        json.endArray()
+    }
+
+    // MARK: Tokens
+
+    private static let tokens: [RouteEntry] = [
+        list("listTokens", "/auth/tokens", .authenticated, named: \.id, write: { write($0, to: &$1) }) {
+            $0.tokens(after: $1, limit: $2)
+        },
+        secret(
+            "makeToken", .post, "/auth/tokens", .authenticated, CreateToken.self, createsToken: true,
+            render: { token($0.output, $1) }
+        ) { api, request throws(Problem) in
+            let body = try parseBody(request, api, ["name", "user", "roles", "ttl", "prefix"])
+            let (user, roles) = (try body.text("user"), try body.names("roles"))
+            let (name, ttl, scope) = (try body.text("name"), try body.ttl(maxHours: 87_600), try body.scope())
+            if let name, name.utf8.count > Store.Limits.nameBytes {
+                throw Problem.invalid("name", "must be at most \(Store.Limits.nameBytes) bytes")
+            }
+            return (
+                nil,
+                { secrets in
+                    CreateToken {
+                        $0.user = user ?? secrets.caller?.user ?? ""
+                        $0.token = newToken(secrets, name: name ?? "")
+                        ($0.token.timeToLive, $0.token.roles, $0.token.scope) = (ttl, roles, scope)
+                    }
+                }
+            )
+        },
+        read("getToken", "/auth/tokens/{id}", .authenticated) { api, request throws(Problem) in
+            let id = try api.resourceName("token", request)
+            return .lookup { keyspace, _ in
+                guard let token = keyspace.token(id) else { return .rejected(.access(.tokenNotFound(id))) }
+                return .json { write(token, to: &$0) }
+            }
+        },
+        write("deleteToken", .delete, "/auth/tokens/{id}", .authenticated, RevokeToken.self, isFenced: false)
+        {
+            reply in .json { $0.field("deleted", reply.output.name) }
+        },
+    ]
+
+    private static func write(_ token: AccessToken, to json: inout JSONWriter) {
+        json.field("id", token.id)
+        json.field("user", token.user)
+        json.field("name", token.name)
+        if let roles = token.roles { json.names("roles", roles) }
+        if let scope = token.scope { json.field("prefix", scope.resource) }
+        json.field("created_at", token.createdAt.rfc3339)
+        json.field("expires_at", token.expiresAt?.rfc3339)
+    }
+
+    private static func newToken(_ secrets: SecretPlan.Secrets, name: String) -> NewToken {
+        NewToken {
+            ($0.id, $0.name) = (secrets.token?.id ?? "", name)
+            $0.digest = secrets.token?.digest ?? Redacted([])
+        }
+    }
+
+    /// Renders a new token. No other response contains a token's secret.
+    private static func token(_ change: AccessChange, _ secrets: SecretPlan.Secrets) -> ResponseBody {
+        .json(201) { json in
+            json.field("token", secrets.token.map { TokenFormat.text(id: $0.id, secret: $0.secret) })
+            json.field("id", change.name)
+            json.field("user", change.user)
+            json.field("expires_at", change.expiresAt?.rfc3339)
+        }
+    }
+}
+
+private let nameRule = "must consist of 1 to 64 letters, digits, '-', '_', '.' and '@'"
+private let resourceExamples = "kv:app/*, locks:deploy, queues or *"
+
+private func parseBody(_ request: RequestContext, _ api: HTTPAPI, _ names: [String]) throws(Problem)
+    -> JSONBody
+{
+    try JSONBody(request, api, names)
+}
+
+/// The JSON object in a request body, with validating accessors.
+private struct JSONBody {
+    let json: JSONValue
+
+    /// An empty body counts as an empty object. Members that are not in `names` are rejected.
+    init(_ request: RequestContext, _ api: HTTPAPI, _ names: [String]) throws(Problem) {
+        try api.expectJSON(request.http)
+        guard !request.http.body.isEmpty else {
+            json = .object([])
+            return
+        }
+        do { json = try JSONValue(parsing: request.http.body) } catch { throw Problem(reading: error) }
+        guard case .object(let members) = json else { throw Problem.invalid("", "must be an object") }
+        for member in members where !names.contains(member.name) {
+            throw Problem.unknownMember(member.name, among: names)
+        }
+    }
+
+    func text(_ name: String) throws(Problem) -> String? {
+        guard let value = json[name], value != .null else { return nil }
+        guard let text = value.string else { throw Problem.invalid(name, "must be a string") }
+        return text
+    }
+
+    func name(_ name: String, or defaultValue: String) throws(Problem) -> String {
+        let value = try text(name) ?? defaultValue
+        guard Access.isValidName(value) else { throw Problem.invalid(name, nameRule) }
+        return value
+    }
+
+    func names(_ name: String) throws(Problem) -> [String]? {
+        guard let value = json[name], value != .null else { return nil }
+        guard case .array(let elements) = value, elements.count <= 100 else {
+            throw Problem.invalid(name, "must be a list of at most 100 names")
+        }
+        var names: [String] = []
+        for element in elements {
+            guard let text = element.string, Access.isValidName(text) else {
+                throw Problem.invalid(name, "must be a list of names, each of which \(nameRule)")
+            }
+            if !names.contains(text) { names.append(text) }
+        }
+        return names
+    }
+
+    func password() throws(Problem) -> Redacted? {
+        guard let text = try text("password") else { return nil }
+        guard 8...1_024 ~= text.utf8.count else {
+            throw Problem.invalid("password", "must be 8 to 1024 bytes long")
+        }
+        return Redacted(Array(text.utf8))
+    }
+
+    /// Parses `password_hash`, which must be in Parley's own hash format.
+    func hash(maxMemory: Int) throws(Problem) -> PasswordHash? {
+        guard let text = try text("password_hash") else { return nil }
+        guard let hash = PasswordHash(text) else {
+            throw Problem.invalid("password_hash", "must have the form \(PasswordHash.pattern)")
+        }
+        guard hash.memoryBytes <= maxMemory else {
+            throw Problem.invalid(
+                "password_hash",
+                "needs \(hash.memoryBytes >> 20) MiB to verify; this node's --memory-limit allows "
+                    + "\(maxMemory >> 20) MiB")
+        }
+        return hash
+    }
+
+    /// Returns the TTL in milliseconds. A number without a unit means seconds.
+    func ttl(maxHours hours: Int64) throws(Problem) -> Int64? {
+        let text: String
+        switch json["ttl"] {
+        case nil, .null: return nil
+        case .string(let string): text = string
+        case .integer(let seconds): text = "\(seconds)"
+        default: text = ""
+        }
+        guard let duration = parseDuration(Array(text.utf8)),
+            1_000...(hours * 3_600_000) ~= duration.milliseconds
+        else {
+            throw Problem.invalid("ttl", "must be from 1s to \(hours)h, for example 30s, 5m or 12h")
+        }
+        return duration.milliseconds
+    }
+
+    /// Parses the resource prefix that a token is restricted to, such as `kv:app/`.
+    func scope() throws(Problem) -> Grant? {
+        guard let text = try text("prefix") else { return nil }
+        let all = PermissionSet(Permission.allCases)
+        guard let scope = Grant(all, to: text.hasSuffix("*") || !text.contains(":") ? text : text + "*")
+        else {
+            throw Problem.invalid("prefix", "must look like kv:app/")
+        }
+        return scope
+    }
+
+    func grants() throws(Problem) -> [Grant] {
+        guard case .array(let elements)? = json["grants"] else {
+            throw Problem.invalid(
+                "grants", "must be a list such as [{\"resource\":\"kv:app/*\",\"actions\":[\"read\"]}]")
+        }
+        var grants: [Grant] = []
+        for (index, element) in elements.enumerated() {
+            grants.append(try grant(element, "grants[\(index)]"))
+        }
+        return grants
+    }
+
+    private func grant(_ json: JSONValue, _ path: String) throws(Problem) -> Grant {
+        guard case .object(let members) = json else { throw Problem.invalid(path, "must be an object") }
+        let names = ["resource", "actions", "deny"]
+        for member in members where !names.contains(member.name) {
+            throw Problem.unknownMember(member.name, under: path + ".", among: names)
+        }
+        var isDenial = false
+        if let deny = json["deny"] {
+            guard case .bool(let flag) = deny else {
+                throw Problem.invalid(path + ".deny", "must be true or false")
+            }
+            isDenial = flag
+        }
+        var permissions: [Permission] = []
+        guard case .array(let actions)? = json["actions"], !actions.isEmpty else {
+            throw Problem.invalid(
+                path + ".actions", "must be a list of \(Permission.allowedValues.joined(separator: ", "))")
+        }
+        for word in actions {
+            guard let permission = word.string.flatMap({ Permission(.text($0)) }) else {
+                throw Problem.invalid(
+                    path + ".actions", "may only contain \(Permission.allowedValues.joined(separator: ", "))")
+            }
+            permissions.append(permission)
+        }
+        guard let resource = json["resource"]?.string,
+            let grant = Grant(PermissionSet(permissions), to: resource, isDenial: isDenial)
+        else { throw Problem.invalid(path + ".resource", "must look like \(resourceExamples)") }
+        return grant
+    }
+}
+
+extension JSONWriter {
+    fileprivate mutating func names(_ name: String, _ names: [String]) {
+        self.name(name)
+        beginArray()
+        for name in names { string(name) }
+        endArray()
+    }
+}
+
+extension HTTPAPI {
+    /// Converts an authorization failure, or a rejected change to users, roles or tokens, to a problem.
+    package static func problem(_ rejection: AccessRejection) -> Problem {
+        switch rejection {
+        case .denied(let user, let permission, let kind, let name):
+            let shown = name.isEmpty ? kind.word : "\(kind.word):\(readable(name))"
+            return Problem(.permissionDenied, "'\(user)' has no permission to \(permission.word) \(shown)")
+                .with("action", .text(permission.word)).with("resource", .text(shown))
+        case .unknownPrincipal:
+            return Problem(.unauthenticated, "the token has expired or was revoked, or its user was deleted")
+        case .alreadyBootstrapped: return Problem(.alreadyExists, "an administrator already exists")
+        case .notBootstrapped: return Problem(.noAdministrator)
+        case .userNotFound(let name): return Problem(.userNotFound, "there is no user '\(name)'")
+        case .roleNotFound(let name): return Problem(.roleNotFound, "there is no role '\(name)'")
+        case .tokenNotFound(let id):
+            return Problem(.tokenNotFound, "there is no token '\(readable(id.utf8))'")
+        case .roleInUse(let role, let user):
+            return Problem(.roleInUse, "'\(user)' has the role '\(role)'").with("user", .text(user))
+        case .builtInRole: return Problem(.roleInUse, "the built-in role 'admin' cannot be changed")
+        case .lastAdministrator: return Problem(.lastAdministrator)
+        case .tooMany(let maximum): return Problem(.quotaExceeded, "the limit of \(maximum) has been reached")
+        case .unsupportedByCluster: return Problem(.upgradeUnfinished)
+        case .overQuota(let prefix, let maximum, let used):
+            return Problem(
+                .quotaExceeded,
+                """
+                '\(readable(prefix.utf8))' has a quota of \(maximum) bytes of keys and values, and uses \
+                \(used)
+                """
+            )
+            .with("prefix", .text(prefix)).with("max_bytes", .number(UInt64(maximum)))
+            .with("bytes", .number(UInt64(max(0, used))))
+        }
+    }
+}

@@ -1,0 +1,57 @@
+// Routes for rate limits and quotas, and the list of requests that are exempt from rate limits.
+
+import HTTP
+import JSON
+import Primitives
+import Store
+
+extension RouteEntry {
+    static let rateLimits: [RouteEntry] = [
+        list(
+            "listLimits", "/auth/limits", .read(.auth), named: \.user, write: { $1.fields($0) }
+        ) { $0.rateLimits(after: $1, limit: $2) },
+        write(
+            "putLimits", .put, "/auth/limits/{user}", PutRateLimits.self, from: .json,
+            isFenced: false
+        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.limits) } },
+        write(
+            "deleteLimits", .delete, "/auth/limits/{user}", DeleteRateLimits.self, isFenced: false
+        ) { reply in .json { $0.field("deleted", reply.output.name) } },
+    ]
+
+    static let quotas: [RouteEntry] = [
+        list(
+            "listQuotas", "/auth/quotas", .read(.auth), named: \.prefix,
+            write: { quota, json in
+                json.fields(quota)
+                json.field("bytes", quota.used)
+            }
+        ) { $0.quotas(after: $1, limit: $2) },
+        write(
+            "putQuota", .put, "/auth/quotas/{prefix...}", PutQuota.self, isFenced: false
+        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.quota) } },
+        write(
+            "deleteQuota", .delete, "/auth/quotas/{prefix...}", DeleteQuota.self,
+            isFenced: false
+        ) { reply in .json { $0.field("deleted", reply.output.name) } },
+    ]
+
+    /// Whether a request is exempt from rate limits: renewals, releases, cluster and auth administration, and
+    /// health probes.
+    static func isExemptFromRateLimits(
+        _ method: HTTP.Method, _ pattern: String, _ authorization: RouteAuthorization
+    ) -> Bool {
+        let exemptSuffixes = [
+            "renew", "heartbeat", "extend", "sync", "hold", "release", "resign", "leave", "ack", "nack",
+            "complete", "fail", "cancel",
+        ]
+        let probes = ["/livez", "/readyz", "/startupz", "/health", "/metrics"]
+        if exemptSuffixes.contains(where: { pattern.hasSuffix("}/\($0)") }) { return true }
+        if probes.contains(where: { pattern.hasPrefix($0) }) { return true }
+        guard case .permission(let permission, let kind, _) = authorization else {
+            return pattern.hasPrefix("/auth")
+        }
+        let isRelease = method == .delete && permission == .acquire || pattern == "/jobs/{job}/parts/{part}"
+        return kind == .cluster || kind == .auth || isRelease
+    }
+}

@@ -1,0 +1,138 @@
+// The authorization requirement of each route, declared once in the route table.
+
+package import HTTP
+import Primitives
+public import Store
+
+/// The permission that a route requires before it is handled. Each operation of a write is authorized again
+/// when it is applied.
+public enum RouteAuthorization: Sendable, Equatable {
+    /// The part of the request that names the resource.
+    public enum ResourceSource: Sendable, Equatable {
+        /// The path. If it has no name, or resources of this kind are unnamed, the request covers the whole
+        /// kind.
+        case path
+        /// No specific resource. Unreadable results are filtered out, and forbidden operations are rejected
+        /// individually.
+        case some
+        /// A query parameter. Without it the request covers the whole kind.
+        case parameter(Parameter)
+        /// The `prefix` parameter. Without it the request covers the whole kind.
+        case prefix
+        /// The kind of the task whose ID is in the path.
+        case task
+        /// The recipients of the messages in the body.
+        case recipients
+    }
+
+    /// The route is public.
+    case anonymous
+    /// Any authenticated client is allowed.
+    case authenticated
+    /// The client needs this permission.
+    case permission(Permission, ResourceKind, ResourceSource)
+
+    static func read(_ kind: ResourceKind, _ source: ResourceSource = .path) -> RouteAuthorization {
+        .permission(.read, kind, source)
+    }
+    static func write(_ kind: ResourceKind, _ source: ResourceSource = .path) -> RouteAuthorization {
+        .permission(.write, kind, source)
+    }
+    static func watch(_ kind: ResourceKind, _ source: ResourceSource = .path) -> RouteAuthorization {
+        .permission(.watch, kind, source)
+    }
+    static func acquire(_ kind: ResourceKind, _ source: ResourceSource = .path) -> RouteAuthorization {
+        .permission(.acquire, kind, source)
+    }
+    static func admin(_ kind: ResourceKind) -> RouteAuthorization { .permission(.admin, kind, .path) }
+
+    /// The permission that an action declares.
+    static func of<A: AuthorizedAction>(_: A.Type, _ source: ResourceSource = .path) -> RouteAuthorization {
+        let permission = A().permission
+        return .permission(permission.permission, permission.kind, source)
+    }
+
+    /// The permission that a lock action declares, for one kind of lock.
+    static func of<A: LockAction>(_: A.Type, _ kind: LockKind) -> RouteAuthorization {
+        .permission(A().permission.permission, kind.resourceKind, .path)
+    }
+}
+
+extension RouteEntry {
+    /// The requirement as the OpenAPI document shows it, such as `write kv`, `identity` or `none`.
+    public var permission: String {
+        switch authorization {
+        case .anonymous: "none"
+        case .authenticated: "identity"
+        case .permission(let permission, let kind, _): "\(permission) \(kind)"
+        }
+    }
+
+    /// Whether the route concerns users, roles or tokens. These routes require authentication as soon as a
+    /// user exists.
+    public var isAuthRoute: Bool { pattern == "/auth" || pattern.hasPrefix("/auth/") }
+}
+
+extension HTTPAPI {
+    /// Returns the permissions that a request needs: nil for a public route, or an empty list if
+    /// authentication is enough. The permission for a task depends on the task's kind.
+    package func requiredPermissions(
+        of request: HTTP.Request, _ plan: Plan, on route: RouteIndex, kindOf: (TaskID) -> String?
+    ) -> [RequiredPermission]? {
+        switch route.entry.authorization {
+        case .anonymous: return nil
+        case .authenticated:
+            guard case .secret(let secret) = plan, secret.importsCostlyHash else { return [] }
+            return [RequiredPermission(.admin, .auth)]
+        case .permission(let action, let kind, .recipients):
+            return plan.recipients.map { RequiredPermission(action, kind, $0) }
+        case .permission(let action, let kind, .some): return [RequiredPermission(action, kind, .some)]
+        case .permission(let action, let kind, .path):
+            guard kind.hasNames, let name = capture(of: request, on: route.entry) else {
+                return [RequiredPermission(action, kind)]
+            }
+            guard kind == .participants else { return [RequiredPermission(action, kind, .name(name))] }
+            // A step also sends messages, and `*` in the path means all nodes.
+            let inboxPermission = RequiredPermission(action, kind, inbox(name))
+            return [inboxPermission]
+                + plan.recipients.map { RequiredPermission(.write, kind, $0) }.filter {
+                    $0 != inboxPermission
+                }
+        case .permission(let action, let kind, .task):
+            let name = capture(of: request, on: route.entry).map { String(decoding: $0, as: UTF8.self) } ?? ""
+            let permission = TaskID(name).flatMap(kindOf).map {
+                RequiredPermission(action, kind, $0).concealed
+            }
+            return [permission ?? RequiredPermission(action, kind, .some)]
+        case .permission(let action, let kind, .parameter(let parameter)):
+            let name = (try? Parameters(request.query, of: route.entry))?[parameter]
+            return [RequiredPermission(action, kind, name.map { .name($0) } ?? .whole)]
+        case .permission(let action, let kind, .prefix):
+            let prefix = (try? Parameters(request.query, of: route.entry))?[.prefix]
+            return [RequiredPermission(action, kind, .all(prefix.map { .prefix($0) } ?? .all))]
+        }
+    }
+
+    private func inbox(_ name: [UInt8]) -> String { Self.inbox(String(decoding: name, as: UTF8.self)) }
+
+    /// Returns the canonical inbox name. A node's inbox may also be written as `node:n1`.
+    static func inbox(_ name: String) -> String { name.hasPrefix("node:") ? String(name.dropFirst(5)) : name }
+}
+
+extension Plan {
+    /// The recipients of the plan's messages.
+    fileprivate var recipients: [ResourceScope] {
+        let plans: [MessagePlan] =
+            switch self {
+            case .message(let plan): [plan]
+            case .messages(let plans, _): plans
+            case .write(let plan): plan.message.map { [$0] } ?? []
+            case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
+            default: []
+            }
+        // Malformed messages are rejected elsewhere.
+        return plans.flatMap { plan in
+            plan.to == .all ? [ResourceScope.whole] : plan.names.map { ResourceScope.name(HTTPAPI.inbox($0)) }
+        }
+    }
+}

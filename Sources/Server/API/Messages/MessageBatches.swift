@@ -1,0 +1,98 @@
+// Batches of messages: a JSON array of the objects that `POST /messages` accepts.
+
+public import HTTP
+import JSON
+import Primitives
+import Store
+
+extension HTTPAPI {
+    /// Whether a body is a JSON array.
+    static func isList(_ body: [UInt8]) -> Bool {
+        body.first { ![9, 10, 13, 32].contains($0) } == UInt8(ascii: "[")
+    }
+
+    /// Plans `POST /messages` with a list. Nothing is sent unless every message is valid.
+    func planMessages(_ request: RequestContext) throws(Problem) -> Plan {
+        try rejectRoutingParameters(request, unless: "a single logged message")
+        guard request.parameters[.wait] == nil else {
+            throw Problem(.badRequest, "wait is for a single message").with("parameter", .text("wait"))
+        }
+        var messages: [MessagePlan] = []
+        do {
+            var reader = try JSONReader(request.http.body)
+            try reader.beginArray()
+            while try reader.nextElement() {
+                messages.append(try parseListElement(&reader, messages.count, request))
+            }
+            try reader.finish()
+        } catch { throw Problem(reading: error) }
+        guard !messages.isEmpty else { throw Problem(.badRequest, "the list of messages is empty") }
+        var keys: Set<String> = []
+        for (index, message) in messages.enumerated() {
+            guard let key = message.idempotencyKey?.key, !keys.insert(key).inserted else { continue }
+            throw Problem.invalid("key", "is also used by another message in the list")
+                .with("index", .number(UInt64(index)))
+        }
+        return .messages(messages, request.traits)
+    }
+
+    /// Parses one message of a list. Errors include its index.
+    private func parseListElement(_ reader: inout JSONReader, _ index: Int, _ request: RequestContext) throws
+        -> MessagePlan
+    {
+        do {
+            let maximum = settings.limits.messageCount
+            guard index < maximum else {
+                throw Problem(.badRequest, "a list may have at most \(maximum) messages")
+            }
+            var fields = MessageFields()
+            try fields.read(&reader)
+            let message = try message(fields, request)
+            guard [.reliable, .unreliable].contains(message.delivery) else {
+                throw Problem(
+                    .badRequest,
+                    "\(message.delivery.rawValue) messages must be sent individually, not in a list")
+            }
+            return message
+        } catch { throw Problem(reading: error).with("index", .number(UInt64(index))) }
+    }
+
+    /// Renders each message's delivery status, or the first message's error if all were rejected.
+    public func render(
+        messages records: [MessageRecord], traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        let recipients = records.lazy.flatMap(\.recipients)
+        if let first = recipients.first, recipients.allSatisfy({ $0.state == .refused }) {
+            return problem(Self.inboxFull(first.name), traits: traits, context: context)
+        }
+        return json(status: 202, revision: context.revision, traits: traits, context: context) { json in
+            json.beginObject()
+            json.name("items")
+            json.beginArray()
+            for record in records {
+                json.beginObject()
+                json.field("id", record.id.description)
+                Self.write(record.recipients, to: &json)
+                json.endObject()
+            }
+            json.endArray()
+            json.endObject()
+        }
+    }
+
+    /// Renders the error for a list in which a message reuses an idempotency key. Nothing was sent.
+    public func reusedKey(
+        at index: Int, traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        problem(Self.keyReused.with("index", .number(UInt64(index))), traits: traits, context: context)
+    }
+
+    /// Renders the error for a list in which a message has an unknown recipient. Nothing was sent.
+    public func unknownRecipient(
+        _ name: String, at index: Int, traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        problem(
+            Self.participantNotFound(name).with("index", .number(UInt64(index))), traits: traits,
+            context: context)
+    }
+}

@@ -1,0 +1,91 @@
+// Helpers for write responses and paginated lists.
+
+import HTTP
+import JSON
+public import Primitives
+import Store
+
+extension HTTPAPI {
+    /// Renders one page of a list. If `last` is set, the next page starts after it.
+    func page(
+        _ last: String?, _ fingerprint: UInt64, _ link: PageLink, _ revision: Revision,
+        _ traits: RequestTraits, _ context: ResponseContext, _ items: (inout JSONWriter) -> Void
+    ) -> HTTP.Response {
+        let next = last.map {
+            CursorPosition(revision: .zero, anchor: .key(Array($0.utf8))).token(for: fingerprint)
+        }
+        var response = json(revision: revision, traits: traits, context: context) { json in
+            json.beginObject()
+            json.name("items")
+            json.beginArray()
+            items(&json)
+            json.endArray()
+            if let next { json.field("next", next) }
+            json.field("revision", revision.rawValue)
+            json.endObject()
+        }
+        if let next { response.addField("Link", link.next(next)) }
+        return response
+    }
+
+    /// Adds the `Location` header for a newly created resource.
+    func addLocation(_ path: String, _ name: String, to response: inout HTTP.Response) {
+        var location = Array(path.utf8)
+        PercentEncoding.encode(Array(name.utf8), keepingSlashes: false, into: &location)
+        response.addField("Location", location)
+    }
+
+    func writeResponse(
+        _ plan: WritePlan, status: Int = 200, revision: Revision, context: ResponseContext,
+        _ members: (inout JSONWriter) -> Void
+    ) -> HTTP.Response {
+        var response: HTTP.Response
+        if plan.traits.flags.contains(.minimal) {
+            response = HTTP.Response(status: status)
+            addStandardHeaders(to: &response, revision: revision, traits: plan.traits, context: context)
+            response.addField("Preference-Applied", "return=minimal" as StaticString)
+        } else {
+            response = json(status: status, revision: revision, traits: plan.traits, context: context) {
+                json in
+                json.beginObject()
+                members(&json)
+                if plan.traits.flags.contains(.explain) { explain(context, to: &json) }
+                json.endObject()
+            }
+        }
+        if let requestID = context.requestID {
+            response.addField("Parley-Request-Id", requestID.description)
+        }
+        return response
+    }
+
+    static func compacted(_ compact: Revision, _ current: Revision) -> Problem {
+        Problem(
+            .compacted,
+            "the history before revision \(compact) was compacted; the current revision is \(current)"
+        )
+        .with("compact_revision", .number(compact.rawValue))
+        .with("current_revision", .number(current.rawValue))
+    }
+
+    /// Returns the message for a client that has seen a revision that this cluster never reached.
+    public static func otherHistory(than known: Revision, _ current: Revision) -> String {
+        "revision \(known) is from another history: this cluster has only reached \(current). It was "
+            + "restored or recreated; read the data again"
+    }
+
+    /// Returns that message as a problem, or nil if the cluster may have reached `known`. Only a linearizable
+    /// read can tell, because this node may be behind.
+    static func otherHistory(
+        than known: Revision, _ current: Revision, _ context: ResponseContext
+    ) -> Problem? {
+        guard known > current, context.consistency == .linearizable else { return nil }
+        return Problem(.futureRevision, otherHistory(than: known, current))
+            .with("current_revision", .number(current.rawValue))
+    }
+
+    static func future(_ current: Revision) -> Problem {
+        Problem(.futureRevision, "the current revision is \(current)")
+            .with("current_revision", .number(current.rawValue))
+    }
+}

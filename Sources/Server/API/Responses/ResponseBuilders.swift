@@ -1,0 +1,111 @@
+// Helpers for building common responses.
+
+import HTTP
+import JSON
+import Primitives
+import Store
+
+extension HTTPAPI {
+    /// Returns a response whose body is the JSON document that `write` produces.
+    func json(
+        status: Int = 200, revision: Revision, traits: RequestTraits, context: ResponseContext,
+        _ write: (inout JSONWriter) -> Void
+    ) -> HTTP.Response {
+        var json = JSONWriter(pretty: traits.flags.contains(.pretty))
+        write(&json)
+        json.lineEnd()
+        var response = HTTP.Response(status: status, contentType: "application/json", body: json.take())
+        response.addField("Cache-Control", "no-store" as StaticString)
+        addStandardHeaders(to: &response, revision: revision, traits: traits, context: context)
+        return response
+    }
+
+    /// Returns a plain-text response.
+    func text(
+        _ text: String, status: Int = 200, traits: RequestTraits, context: ResponseContext
+    ) -> HTTP.Response {
+        var response = HTTP.Response(
+            status: status, contentType: "text/plain; charset=utf-8", body: Array(text.utf8))
+        response.addField("X-Content-Type-Options", "nosniff" as StaticString)
+        response.addField("Cache-Control", "no-store" as StaticString)
+        addStandardHeaders(to: &response, revision: context.revision, traits: traits, context: context)
+        return response
+    }
+
+    /// Adds the entity tag of a revision.
+    func addETag(_ revision: Revision, to response: inout HTTP.Response) {
+        response.addField("ETag", "\"" + String(revision.rawValue) + "\"")
+    }
+
+    /// Writes a key with its value and metadata, as an object member or an array element.
+    func write(_ item: Item, named name: String? = nil, to json: inout JSONWriter) {
+        if let name { json.name(name) }
+        json.beginObject()
+        json.bytesField("key", item.key)
+        json.bytesField("value", item.value)
+        json.field("revision", item.modRevision.rawValue)
+        json.field("create_revision", item.createRevision.rawValue)
+        json.field("version", item.version)
+        if let lease = item.lease { json.field("lease", lease) }
+        json.endObject()
+    }
+
+    /// Writes one row of a listing.
+    func write(_ row: Row, withValue: Bool, _ times: LeaseTimes, to json: inout JSONWriter) {
+        json.beginObject()
+        json.bytesField("key", row.key)
+        if withValue { json.bytesField("value", row.value) }
+        if let type = row.type { json.field("content_type", type) }
+        json.field("revision", row.modRevision.rawValue)
+        json.field("create_revision", row.createRevision.rawValue)
+        json.field("version", row.version)
+        if let lease = row.lease {
+            json.field("lease", lease)
+            if let remaining = times.remaining(lease) { json.field("remaining_ms", remaining) }
+        }
+        json.endObject()
+    }
+}
+
+/// Looks up the remaining time of leases, as this node measures it.
+struct LeaseTimes: Sendable {
+    private let keyspace: Keyspace
+    private let timeLeft: (@Sendable (UInt64) -> Int64?)?
+
+    init(_ keyspace: borrowing Keyspace, _ context: ResponseContext) {
+        self.keyspace = copy keyspace
+        timeLeft = context.timeLeft
+    }
+
+    /// Returns the lease's remaining time in milliseconds.
+    func remaining(_ lease: String) -> Int64? {
+        guard let timeLeft, let lease = keyspace.lease(lease) else { return nil }
+        return timeLeft(lease.timer)
+    }
+}
+
+/// Appends a number in decimal.
+func appendDecimal(_ number: UInt64, to output: inout [UInt8]) {
+    let start = output.count
+    var rest = number
+    repeat {
+        output.append(48 + UInt8(rest % 10))
+        rest /= 10
+    } while rest > 0
+    output[start...].reverse()
+}
+
+/// Appends a string literal.
+func append(_ text: StaticString, to output: inout [UInt8]) {
+    // Safe: a static string's storage is constant and has this length.
+    unsafe output.append(
+        contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+}
+
+/// Whether the bytes are printable ASCII that needs no JSON escaping.
+func isPlain(_ bytes: [UInt8]) -> Bool {
+    for byte in bytes where byte &- 32 >= 95 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
+        return false
+    }
+    return true
+}

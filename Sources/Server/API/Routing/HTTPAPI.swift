@@ -1,0 +1,319 @@
+// Converts HTTP requests to plans. Most go through the router. Single-key requests, which are almost all of a
+// node's load, take a fast path to the same functions.
+
+public import HTTP
+public import Primitives
+
+/// The HTTP API. It converts requests to plans and outcomes to responses, without doing any I/O.
+public struct HTTPAPI: Sendable {
+    /// The API's configuration.
+    public struct Settings: Sendable {
+        /// This node's name.
+        public var nodeName: String
+        /// The URL that clients and peers reach this node at.
+        public var advertisedURL: String
+        /// The cluster's name.
+        public var clusterName: String
+        /// The program's version.
+        public var version: String
+        /// Origins of web pages that may use the API, as in `https://ops.example`; `*` allows all.
+        public var corsOrigins: [String] = []
+        /// The allowed `Host` names, without ports; empty allows any. IP addresses, `localhost` and the
+        /// advertised host are always allowed.
+        public var allowedHosts: [String] = []
+        /// The names of the nodes, which participants may not use.
+        public var memberNames: [String] = []
+        /// The algorithms that the node runs, for `GET /spec`.
+        public var algorithms: [AlgorithmSpecification] = []
+        /// The size and time limits.
+        public var limits = Limits()
+
+        /// Creates settings with default values.
+        public init(nodeName: String, advertisedURL: String, clusterName: String, version: String) {
+            self.nodeName = nodeName
+            self.advertisedURL = advertisedURL
+            self.clusterName = clusterName
+            self.version = version
+        }
+    }
+
+    /// The size and time limits for requests.
+    public struct Limits: Sendable {
+        /// The longest key, in bytes.
+        public var keyBytes = 4096
+        /// The longest value, in bytes.
+        public var valueBytes = 3 << 19
+        /// The maximum number of puts in one import command.
+        public var batchCount = 128
+        /// The maximum size of the keys and values in one import command, unless a single put is larger.
+        public var batchBytes = 1 << 20
+        /// The default request timeout.
+        public var timeout = Instant.TimeAmount.seconds(5)
+        /// The maximum request timeout.
+        public var maximumTimeout = Instant.TimeAmount.seconds(60)
+        /// The maximum wait of a long poll.
+        public var maximumWait = Instant.TimeAmount.seconds(600)
+        /// The maximum `wait` of a stream.
+        public var maximumStream = Instant.TimeAmount.seconds(86_400)
+        /// The maximum lock delay, during which a lock is unavailable after its holder's lease expires.
+        public var maximumLockDelay = Instant.TimeAmount.seconds(60)
+        /// The maximum wait for a lock, leadership or permits.
+        public var maximumClaimWait = Instant.TimeAmount.seconds(86_400)
+        /// The default page size.
+        public var pageCount = 100
+        /// The maximum page size.
+        public var maximumPageCount = 10_000
+        /// A page ends early when its keys and values reach this size, because it is built in memory.
+        public var pageBytes = Int.max
+        /// The maximum number of keys in a listing that is sorted by anything but the key.
+        public var sortedCount = 100_000
+        /// Listings with more bytes than this are rendered off the event loop.
+        public var maxInlineBytes = 512 << 10
+        /// Listings that scan more keys than this are rendered off the event loop.
+        public var maxInlineKeys = 10_000
+        /// The longest body of a message between nodes, in bytes.
+        public var messageBytes = 64 << 10
+        /// The maximum number of messages in one request.
+        public var messageCount = 1_000
+        /// The maximum memory for verifying an imported password hash, in bytes.
+        public var passwordHashBytes = Int.max
+        /// Creates the default limits.
+        public init() {}
+    }
+
+    /// The API's immutable state. It is boxed because the API value is copied several times per request.
+    private final class Storage: Sendable {
+        let settings: Settings
+        let hosts: HostRules
+        let router: Router<RouteIndex>
+
+        init(_ settings: Settings, _ hosts: HostRules, _ router: Router<RouteIndex>) {
+            (self.settings, self.hosts, self.router) = (settings, hosts, router)
+        }
+    }
+
+    private var storage: Storage
+
+    /// The API's configuration.
+    public var settings: Settings { storage.settings }
+    var hosts: HostRules { storage.hosts }
+
+    /// Creates the API and its router.
+    public init(settings: Settings) {
+        let routes = RouteEntry.all.enumerated().map { routeIndex, entry in
+            HTTP.Route(entry.method, entry.pattern, RouteIndex(number: routeIndex))
+        }
+        storage = Storage(settings, HostRules(settings), Router(routes))
+    }
+
+    /// Updates the names of the cluster's members.
+    public mutating func update(members: [String]) {
+        var settings = settings
+        settings.memberNames = members
+        storage = Storage(settings, storage.hosts, storage.router)
+    }
+
+    /// Returns the plan for a request. The plan takes over the body, which is not read again.
+    public func plan(for request: HTTP.Request) -> Plan { planAndRoute(for: request).plan }
+
+    /// Like ``plan(for:)``, but also returns the matched route for metrics, or nil if none matched.
+    ///
+    /// With `defersBody`, a request whose body would have to be parsed gets ``Plan/deferred(_:)``.
+    public func planAndRoute(
+        for request: HTTP.Request, defersBody: Bool = false
+    ) -> (plan: Plan, route: RouteIndex?) {
+        var traits = RequestTraits()
+        var route: RouteIndex?
+        do {
+            let plan = try plan(for: request, defersBody: defersBody, traits: &traits, route: &route)
+            // Requests with other methods were checked before their bodies were parsed.
+            if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
+            return (plan, route)
+        } catch {
+            return (.response(earlyResponse(error, traits: traits)), route)
+        }
+    }
+
+    private func plan(
+        for request: HTTP.Request, defersBody: Bool, traits: inout RequestTraits, route: inout RouteIndex?
+    ) throws(Problem) -> Plan {
+        traits.read(from: request)
+        try hosts.check(request, traits: &traits)
+        if let shortcut = keyRoute(of: request) {
+            route = shortcut
+            guard let key = PercentEncoding.decode(request.path[4...]) else {
+                throw Problem(.badKey, "the path is wrongly percent-encoded")
+            }
+            return try plan(shortcut, capture: key, request: request, traits: &traits)
+        }
+        switch storage.router.match(request.method, request.path) {
+        case .found(let match, let captures):
+            route = match.handler
+            if !request.body.isEmpty, !request.method.isSafe {
+                try limitAnonymousBody(of: request, on: match.handler.entry)
+                if defersBody { return .deferred(match.handler) }
+            }
+            let hasCapture = match.handler.entry.hasCapture
+            return try plan(
+                match.handler, capture: hasCapture ? captures.first : [],
+                second: hasCapture ? captures.second : nil, request: request, traits: &traits)
+        case .options(let allow):
+            let isPreflight = request.field("access-control-request-method") != nil
+            if !isPreflight, case .found(let match, _) = storage.router.match(.get, request.path),
+                match.handler == RouteID.leader.index
+            {
+                route = match.handler
+                return try plan(match.handler, capture: [], request: request, traits: &traits)
+            }
+            return .response(options(allow, request: request, traits: traits))
+        case .methodNotAllowed(let allow):
+            let path = readable(request.path)
+            var problem = Problem(
+                .methodNotAllowed, "\(path) supports \(allow), not \(request.method.name)")
+            problem.allow = allow
+            throw problem
+        case .notFound:
+            throw Problem(.noSuchRoute, "there is no route for \(readable(request.path)); see / for examples")
+        case .malformed: throw Problem(.badRequest, "the path is wrongly percent-encoded")
+        }
+    }
+
+    /// Returns the route of a single-key request without using the router; nil for all other requests.
+    private func keyRoute(of request: HTTP.Request) -> RouteIndex? {
+        let path = request.path
+        guard path.count >= 4, path[0] == UInt8(ascii: "/"), path[1] == UInt8(ascii: "k"),
+            path[2] == UInt8(ascii: "v"), path[3] == UInt8(ascii: "/")
+        else { return nil }
+        switch request.method {
+        case .get, .head: return RouteID.getKey.index
+        case .put: return RouteID.putKey.index
+        case .delete: return RouteID.deleteKey.index
+        case .post: return RouteID.incrementKey.index
+        case .patch, .options, .trace, .connect: return nil
+        }
+    }
+
+    /// Returns the first path capture of a routed request, if any.
+    func capture(of request: HTTP.Request, on entry: RouteEntry) -> [UInt8]? {
+        guard entry.hasCapture else { return nil }
+        if keyRoute(of: request) != nil { return PercentEncoding.decode(request.path[4...]) }
+        return captures(of: request.path, on: entry)?.first
+    }
+
+    /// Returns the path's captures for `entry`; nil if the path does not match.
+    func captures(of path: [UInt8], on entry: RouteEntry) -> Captures? {
+        guard case .found(_, let captures) = storage.router.match(entry.method, path) else { return nil }
+        return captures
+    }
+
+    private func plan(
+        _ routeIndex: RouteIndex, capture: [UInt8], second: [UInt8]? = nil, request: HTTP.Request,
+        traits: inout RequestTraits
+    ) throws(Problem) -> Plan {
+        let entry = routeIndex.entry
+        let parameters = try accept(request, on: entry, traits: &traits)
+        let requestContext = RequestContext(
+            http: request, capture: capture, second: second, parameters: parameters, traits: traits)
+        if let planning = entry.planner { return try planning(self, requestContext) }
+        guard let route = entry.id else { preconditionFailure("\(entry.pattern) has no handler") }
+        switch route {
+        case .getKey: return try planGet(requestContext)
+        case .putKey: return try planPut(requestContext)
+        case .deleteKey: return try planDelete(requestContext)
+        case .incrementKey: return try planIncrement(requestContext)
+        case .listKeys: return try planList(requestContext)
+        case .importKeys: return try planImport(requestContext)
+        case .deleteKeys: return try planDeleteRange(requestContext)
+        case .compact: return try planCompact(requestContext)
+        case .transact: return try planTransaction(requestContext)
+        case .compareKeys: return try planDiff(requestContext)
+        case .compaction: return try planCompaction(requestContext)
+        case .changeCompaction: return try planChangeCompaction(requestContext)
+        case .listLeases, .getLease: return try planLeases(requestContext)
+        case .grantLease: return try planGrantLease(requestContext)
+        case .renewLease: return try planRenewLease(requestContext)
+        case .holdLease: return try planHoldLease(requestContext)
+        case .revokeLease: return try planRevokeLease(requestContext)
+        case .getRequest: return try planRequest(requestContext)
+        case .cancelRequest: return try planCancelRequest(requestContext)
+        case .watch: return try planWatch(requestContext)
+        case .watchMany: return try planWatches(requestContext)
+        case .listTasks, .getTask, .listWorkers, .listSchedules, .getSchedule:
+            return try planTasks(route, requestContext)
+        case .putSchedule: return try planPutSchedule(requestContext)
+        case .deleteSchedule: return try planDeleteSchedule(requestContext)
+        case .addTask: return try planAddTask(requestContext)
+        case .claimTasks: return try planClaimTasks(requestContext)
+        case .cancelTask: return try planCancelTask(requestContext)
+        case .heartbeatTask, .progressTask, .completeTask, .failTask, .releaseTask:
+            return try planTaskReport(route, requestContext)
+        case .registerWorker: return try planRegisterWorker(requestContext)
+        case .removeWorker: return try planRemoveWorker(requestContext)
+        case .listJobs, .getJob: return try planJobs(route, requestContext)
+        case .beginJob: return try planBeginJob(requestContext)
+        case .claimPart: return try planClaimPart(requestContext)
+        case .completePart, .heartbeatPart, .failPart, .releasePart:
+            return try planPartReport(route, requestContext)
+        case .cancelJob: return try planCancelJob(requestContext)
+        case .listParticipants, .getParticipant: return try planParticipants(requestContext)
+        case .registerParticipant: return try planRegisterParticipant(requestContext)
+        case .removeParticipant: return try planRemoveParticipant(requestContext)
+        case .listLocks, .getLock, .breakLock, .acquireLock, .renewLock, .releaseLock, .checkLock,
+            .watchLock, .listElections, .getElection, .campaign, .proclaim, .renewLeadership, .resign,
+            .watchElection, .listSemaphores, .getSemaphore, .putSemaphore, .deleteSemaphore,
+            .acquireSemaphore, .renewSemaphore, .releaseSemaphore:
+            return try planLock(route, requestContext)
+        case .sendMessage: return try planMessage(requestContext)
+        case .sendMessageTo: return try planMessageTo(requestContext)
+        case .showMessage: return .messageRecord(try messageID(requestContext), requestContext.traits)
+        case .broadcast: return try planBroadcast(requestContext)
+        case .publishEvent, .listEvents, .showEvent: return try planEvents(route, requestContext)
+        case .specifications, .specification: return .response(try specification(route, requestContext))
+        case .transitions: return try planTransitions(requestContext)
+        case .watchTasks: return try planWatchTasks(requestContext)
+        case .transferLeadership: return try planTransfer(requestContext)
+        case .root, .help, .helpTopic, .problems, .problem, .openAPI, .version, .info:
+            return .response(try meta(route, requestContext))
+        case .compareClocks: return .response(try compareClocks(requestContext))
+        case .listFaults, .setLinkFault, .partition, .pauseNode, .slowDisk, .healFaults, .healFault:
+            return .fault(try planFault(route, requestContext))
+        case .state: return try planState(requestContext)
+        case .stepParticipant, .snapshotState: return .local(try planLocal(route, requestContext))
+        case .doctor, .gossip, .detector, .clock, .clockNow, .clockSkew, .tickClock, .observeClock,
+            .readInbox,
+            .streamInbox, .acknowledgeInbox, .readParticipantState, .writeParticipantState, .cluster,
+            .members, .member, .leader, .raft, .raftLog, .raftTransitions, .livez, .livezCheck, .readyz,
+            .readyzCheck, .startupz, .startupzCheck, .health, .metrics:
+            return .local(try planLocal(route, requestContext))
+        }
+    }
+}
+
+/// A validated request, with its path captures and parsed parameters.
+struct RequestContext {
+    let http: HTTP.Request
+    /// The first path capture; empty if the route has none.
+    let capture: [UInt8]
+    /// The second path capture, if any.
+    let second: [UInt8]?
+    let parameters: Parameters
+    let traits: RequestTraits
+
+    /// Returns the first capture as a name, which must be UTF-8 without control characters.
+    func name(_ what: String) throws(Problem) -> String { try name(what, capture) }
+
+    /// Returns the second capture as a name.
+    func secondName(_ what: String) throws(Problem) -> String { try name(what, second ?? []) }
+
+    private func name(_ what: String, _ bytes: [UInt8]) throws(Problem) -> String {
+        guard let name = String(checked: bytes[...]),
+            name.utf8.allSatisfy({ $0 >= 32 && $0 != 127 })
+        else { throw Problem(.badRequest, "the \(what) must be UTF-8 without control characters") }
+        return name
+    }
+
+    /// The path and query as they were sent.
+    var target: [UInt8] {
+        http.query.isEmpty ? http.path : http.path + [UInt8(ascii: "?")] + http.query
+    }
+}

@@ -1,0 +1,205 @@
+// Checks that precede route handling: the request's host and origin, and that it has no headers that would be
+// silently ignored.
+
+import HTTP
+import Primitives
+
+/// The allowed `Host` names and CORS origins.
+struct HostRules: Sendable {
+    private let allowedHosts: [String]
+    private let corsOrigins: [String]
+
+    init(_ settings: HTTPAPI.Settings) {
+        corsOrigins = settings.corsOrigins.map { $0.lowercased() }
+        guard !settings.allowedHosts.isEmpty else {
+            allowedHosts = []
+            return
+        }
+        var advertised = settings.advertisedURL[...]
+        if let scheme = advertised.firstRange(of: "://") { advertised = advertised[scheme.upperBound...] }
+        let host = advertised.prefix { $0 != "/" }
+        allowedHosts =
+            settings.allowedHosts.map { $0.lowercased() } + ["localhost", Self.name(of: host.lowercased())]
+    }
+
+    /// Rejects unknown hosts (against DNS rebinding, as in CVE-2018-1098) and cross-site state-changing
+    /// requests. Records the origin if it may read the response.
+    func check(_ request: HTTP.Request, traits: inout RequestTraits) throws(Problem) {
+        if !allowedHosts.isEmpty {
+            let host = Self.name(of: String(decoding: request.authority, as: UTF8.self).lowercased())
+            guard allowedHosts.contains(host) || Self.isAddress(host) else {
+                throw Problem(.misdirectedHost, "\(readable(host.utf8)) is not an allowed host on this node")
+            }
+        }
+        if let origin = request.field("origin") {
+            let text = String(decoding: origin, as: UTF8.self)
+            if isListed(text) { traits.allowedOrigin = text }
+        }
+        if !request.method.isSafe { try rejectCrossSite(request) }
+    }
+
+    /// Rejects a request that a page of another site has sent, unless `--cors-origin` allows that site.
+    func rejectCrossSite(_ request: HTTP.Request) throws(Problem) {
+        if let origin = request.field("origin") { return try check(origin: origin, of: request) }
+        // Images, frames and links send no Origin.
+        let site = request.field("sec-fetch-site")
+        guard site != nil || request.method.isSafe && Self.isFromBrowser(request) else { return }
+        if let site, site.elementsEqual("same-origin".utf8) || site.elementsEqual("none".utf8) { return }
+        // Over plain HTTP browsers send no Sec-Fetch-Site either, and a page can suppress its Referer.
+        if let referer = request.field("referer") {
+            let parts = referer.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+            let origin = referer[..<(parts.count > 2 ? parts[2].endIndex : referer.endIndex)]
+            // After a redirect through another site the Referer may be this node's own.
+            if site == nil { return try check(origin: origin, of: request) }
+            if isListed(String(decoding: origin, as: UTF8.self)) { return }
+        }
+        guard corsOrigins.contains("*") else {
+            throw Problem(
+                .originDenied, "state-changing requests from pages of other or unknown sites are not allowed")
+        }
+    }
+
+    private func check(origin: ArraySlice<UInt8>, of request: HTTP.Request) throws(Problem) {
+        let text = String(decoding: origin, as: UTF8.self)
+        guard isListed(text) || isSame(text, as: request.authority) else {
+            throw Problem(
+                .originDenied, "state-changing requests from pages of \(readable(origin)) are not allowed")
+        }
+    }
+
+    private func isListed(_ origin: String) -> Bool {
+        corsOrigins.contains(origin.lowercased()) || corsOrigins.contains("*")
+    }
+
+    /// PowerShell calls itself Mozilla too, but sends no `Accept-Language`.
+    private static func isFromBrowser(_ request: HTTP.Request) -> Bool {
+        request.field("user-agent")?.starts(with: "Mozilla/".utf8) == true
+            && request.field("accept-language") != nil
+    }
+
+    private func isSame(_ origin: String, as authority: ArraySlice<UInt8>) -> Bool {
+        guard let scheme = origin.firstRange(of: "://") else { return false }
+        guard origin[..<scheme.lowerBound] == "http" || origin[..<scheme.lowerBound] == "https" else {
+            return false
+        }
+        return origin[scheme.upperBound...].lowercased()
+            == String(decoding: authority, as: UTF8.self).lowercased()
+    }
+
+    /// Returns the host without its port.
+    private static func name(of host: String) -> String {
+        if host.hasPrefix("[") { return String(host.prefix { $0 != "]" }) + "]" }
+        return String(host.prefix { $0 != ":" })
+    }
+
+    /// Whether a host is an IP address, which DNS rebinding cannot redirect.
+    private static func isAddress(_ host: String) -> Bool {
+        if host.hasPrefix("[") { return true }
+        let parts = host.split(separator: ".", omittingEmptySubsequences: false)
+        return parts.count == 4 && parts.allSatisfy { UInt8($0) != nil }
+    }
+}
+
+extension RequestTraits {
+    /// Reads the response preferences from the request's method and headers.
+    mutating func read(from request: HTTP.Request) {
+        if request.method == .head { flags.insert(.isHead) }
+        guard let accept = request.field("accept"), accept.count > 3 else { return }
+        let accepted = AcceptedTypes(of: request)
+        if request.method == .get, accepted.prefers("text/event-stream", over: "application/x-ndjson") {
+            flags.insert(.events)
+        }
+        if accepted.prefers("text/plain", over: "application/json") { flags.insert(.wantsText) }
+        if accepted.prefers("application/x-ndjson", over: "application/json") { flags.insert(.lines) }
+        readDestination(of: request)
+    }
+
+    /// Records whether a script in a web page sent the request.
+    mutating func readDestination(of request: HTTP.Request) {
+        if request.field("sec-fetch-dest")?.elementsEqual("empty".utf8) == true {
+            flags.insert(.isFromScript)
+        }
+    }
+}
+
+extension HTTPAPI {
+    /// Parses the query parameters, and rejects anything that would otherwise be ignored.
+    func accept(
+        _ request: HTTP.Request, on route: RouteEntry, traits: inout RequestTraits
+    ) throws(Problem) -> Parameters {
+        var parameters = try Parameters(request.query, of: route)
+        if try parameters.flag(.pretty) { traits.flags.insert(.pretty) }
+        if try parameters.flag(.explain) { traits.flags.insert(.explain) }
+        try rejectUnsupportedHeaders(of: request, on: route)
+        if let prefer = request.field("prefer") { read(prefer, into: &parameters, traits: &traits) }
+        if let coding = request.field("content-encoding"), !coding.elementsEqual("identity".utf8) {
+            throw Problem(
+                .unsupportedMediaType,
+                "the content encoding \(readable(coding)) is not supported; send the body uncompressed")
+        }
+        return parameters
+    }
+
+    /// Rejects headers that the route would otherwise ignore.
+    private func rejectUnsupportedHeaders(of request: HTTP.Request, on route: RouteEntry) throws(Problem) {
+        if request.countFields(named: "authorization") > 1 {
+            throw Problem(.badRequest, "there is more than one Authorization header")
+        }
+        guard route.method != .get else { return }
+        switch route.id {
+        case .publishEvent, .acknowledgeInbox, .writeParticipantState, .stepParticipant, .snapshotState,
+            .transferLeadership, .tickClock, .observeClock, .compareClocks, .setLinkFault, .partition,
+            .pauseNode, .slowDisk, .healFaults, .healFault:
+            guard request.field("idempotency-key") == nil else {
+                throw Problem(
+                    .badRequest, "\(route.method.name) \(route.pattern) does not support Idempotency-Key"
+                )
+                .with("header", .text("Idempotency-Key"))
+            }
+        default: break
+        }
+        if request.field("parley-fence") != nil, !route.parameters.contains(.fence) {
+            throw Problem(.badRequest, "\(route.method.name) \(route.pattern) does not support Parley-Fence")
+                .with("header", .text("Parley-Fence"))
+        }
+        guard route.id != .putKey, route.id != .deleteKey else { return }
+        for name in ["if-match", "if-none-match"] as [StaticString] where request.field(name) != nil {
+            throw Problem(
+                .badRequest,
+                "\(route.method.name) \(route.pattern) does not support the conditional header \(name)")
+        }
+    }
+
+    /// Parses `Prefer`. Unknown preferences are ignored, as RFC 7240 requires.
+    private func read(
+        _ prefer: ArraySlice<UInt8>, into parameters: inout Parameters, traits: inout RequestTraits
+    ) {
+        for preference in prefer.split(whereSeparator: { $0 == UInt8(ascii: ",") || $0 == UInt8(ascii: ";") })
+        {
+            switch String(decoding: preference.filter { $0 != 32 && $0 != 9 }, as: UTF8.self).lowercased() {
+            case "redirect": parameters.prefersRedirect = true
+            case "return=minimal": traits.flags.insert(.minimal)
+            case let other where other.hasPrefix("wait="):
+                parameters.preferredWait = parseDuration(Array(other.utf8.dropFirst(5)))
+            default: break
+            }
+        }
+    }
+
+    /// Responds to OPTIONS, including CORS preflight requests (Fetch standard).
+    func options(_ allow: String, request: HTTP.Request, traits: RequestTraits) -> HTTP.Response {
+        var response = HTTP.Response(status: 204)
+        response.setField("Allow", allow)
+        guard traits.allowedOrigin != nil else { return response }
+        addCORSHeaders(to: &response, traits: traits)
+        guard request.field("access-control-request-method") != nil else { return response }
+        response.setField("Access-Control-Allow-Methods", allow)
+        response.setField(
+            "Access-Control-Allow-Headers",
+            "authorization,content-type,if-match,if-none-match,idempotency-key,parley-fence,"
+                + "last-event-id,traceparent,tracestate,prefer"
+        )
+        response.setField("Access-Control-Max-Age", 600)
+        return response
+    }
+}

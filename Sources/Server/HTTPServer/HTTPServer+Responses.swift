@@ -1,0 +1,150 @@
+// The owner's API for responding. Nothing here writes to a socket; output is buffered until the end of the
+// event loop iteration. Output for a closed connection is discarded, and its `.closed` event has already been
+// added to the inbox.
+
+public import HTTP
+import Platform
+public import Primitives
+
+extension HTTPServer {
+    /// Responds to the request in flight. The next pipelined request may be added to the inbox.
+    public mutating func respond(
+        to id: ConnectionID, _ response: Response, at now: Instant, into inbox: inout [Inbound]
+    ) {
+        guard let index = indexAwaitingResponse(id) else { return }
+        advance(to: now)
+        table[index].respond(response, at: tickContext)
+        touch(index)
+        dispatchNextRequest(index, into: &inbox)
+    }
+
+    /// Starts a streaming response. With `length`, exactly that many bytes must follow, including
+    /// `head.body`. A half-closed client gets the rest only with `length` or `isFinite`. Returns false if the
+    /// connection is closed.
+    public mutating func beginStream(
+        _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
+    ) -> Bool {
+        guard let index = indexAwaitingResponse(id) else { return false }
+        advance(to: now)
+        table[index].http.beginStream(head, length: length, isFinite: isFinite, at: tickContext)
+        touch(index)
+        return true
+    }
+
+    /// Appends a chunk to a stream. Returns false if the connection is closed, or if the client reads so
+    /// slowly that the output would exceed ``HTTP/Limits/outputBuffer``.
+    public mutating func write(_ id: ConnectionID, _ bytes: [UInt8], at now: Instant) -> Bool {
+        guard let index = indexAwaitingResponse(id) else { return false }
+        advance(to: now)
+        let accepted = table[index].http.writeStream(bytes, at: tickContext)
+        touch(index)
+        return accepted
+    }
+
+    /// Returns whether the connection is open and waiting for a response, or for the rest of one.
+    public func isWaiting(_ id: ConnectionID) -> Bool { indexAwaitingResponse(id) != nil }
+
+    /// Whether a stream is in progress on the connection.
+    public func isStreaming(_ id: ConnectionID) -> Bool {
+        indexAwaitingResponse(id).map { table[$0].isStreaming } ?? false
+    }
+
+    /// Returns the number of bytes waiting to be written, or 0 if the connection is closed.
+    public func outputCount(of id: ConnectionID) -> Int {
+        table.index(of: id).map { table[$0].outputCount } ?? 0
+    }
+
+    /// Requests one ``Inbound/drained(_:)`` event when the connection's output is empty. If it already is,
+    /// the event follows the next ``flush(at:on:into:)``.
+    public mutating func reportDrain(of id: ConnectionID) {
+        guard let index = table.index(of: id) else { return }
+        table[index].reportsDrain = true
+        touch(index)
+    }
+
+    /// Limits the unsent data in the kernel's buffer to about `bytes`, so that a slow client's backlog stays
+    /// with the owner, which may be able to discard it. Data in flight is not limited.
+    public mutating func limitUnsent(_ id: ConnectionID, to bytes: Int32) {
+        guard let index = table.index(of: id) else { return }
+        table[index].socket.limitUnsent(to: bytes)
+    }
+
+    /// Ends a stream with a final chunk. The next pipelined request may be added to the inbox.
+    public mutating func endStream(
+        _ id: ConnectionID, _ last: [UInt8] = [], at now: Instant, into inbox: inout [Inbound]
+    ) {
+        guard let index = indexAwaitingResponse(id) else { return }
+        advance(to: now)
+        table[index].endStream(last, at: tickContext)
+        touch(index)
+        dispatchNextRequest(index, into: &inbox)
+    }
+
+    /// Sets whether ``Inbound/closed(_:)`` is reported even without a request in flight, and as soon as the
+    /// client closes its side. This detects a crashed peer process, or a client that has abandoned a long
+    /// poll. A watched client can't half-close.
+    ///
+    /// TCP keepalive also detects a client that vanishes because of a power or network failure
+    /// (``enableKeepalive(on:timeout:)``).
+    public mutating func watch(_ id: ConnectionID, _ isWatched: Bool = true) {
+        guard let index = table.index(of: id) else { return }
+        if isWatched != table[index].isWatched {
+            table[index].socket.setKeepalive(timeout: isWatched ? Self.keepaliveTimeout : nil)
+        }
+        table[index].isWatched = isWatched
+        guard isWatched, table[index].peerHasEnded else { return }
+        // The client has already closed its side, so the next flush closes the connection.
+        touch(index)
+    }
+
+    /// Marks the request in flight as a long poll: if the client ends its side before the response, the
+    /// connection is closed and reported as ``Inbound/closed(_:)``. TCP does not show whether a client has
+    /// closed or half-closed, so other requests are answered in both cases.
+    public mutating func beginLongPoll(on id: ConnectionID) {
+        guard let index = indexAwaitingResponse(id) else { return }
+        table[index].isLongPoll = true
+        if table[index].peerHasEnded { touch(index) }
+    }
+
+    /// How long a watched client may leave keepalive probes unanswered.
+    static var keepaliveTimeout: Instant.TimeAmount { .seconds(30) }
+
+    /// Enables TCP keepalive, with a probe every few seconds, and closes the connection if the client's host
+    /// is silent for `timeout`. Intended for streams that may be idle for hours.
+    public mutating func enableKeepalive(on id: ConnectionID, timeout keepaliveTimeout: Instant.TimeAmount) {
+        guard let index = table.index(of: id) else { return }
+        table[index].socket.setKeepalive(timeout: keepaliveTimeout)
+    }
+
+    /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
+    /// For a live, watched client it rarely exceeds ``Platform/Descriptor/probeInterval``.
+    public func silence(of id: ConnectionID) -> Instant.TimeAmount {
+        table.index(of: id).map { table[$0].socket.silence } ?? .zero
+    }
+
+    /// Closes a connection immediately and discards its unwritten output. No event is reported.
+    public mutating func close(_ id: ConnectionID) {
+        guard let index = table.index(of: id) else { return }
+        remove(index)
+    }
+
+    /// Passes the next request to the owner, unless one is already in flight.
+    mutating func dispatchNextRequest(_ index: Int, into inbox: inout [Inbound]) {
+        guard let request = table[index].nextRequest() else { return }
+        if table[index].reserved == .unproven {
+            // This is the first request, so it came from a read and the connection will be flushed
+            // afterwards.
+            guard reserve.matches(request) else {
+                return table[index].respond(Self.overloadedResponse, at: tickContext)
+            }
+            table[index].reserved = .qualified
+        }
+        counters.requests += 1
+        inbox.append(.request(table.id(at: index), request))
+    }
+
+    private func indexAwaitingResponse(_ id: ConnectionID) -> Int? {
+        guard let index = table.index(of: id), table[index].awaitsResponse else { return nil }
+        return index
+    }
+}

@@ -1,0 +1,249 @@
+// Socket I/O. Reads happen as readiness events arrive; writes happen once, at the end of the event loop
+// iteration.
+
+import Glibc
+import HTTP
+public import Platform
+public import Primitives
+
+extension HTTPServer {
+    /// Ends the iteration with one write per connection that has output. Adds pipelined requests and closed
+    /// connections to the inbox.
+    ///
+    /// All ordinary responses are written first, then a bounded number of streams. The remaining streams are
+    /// written by later calls, in order, and ``deadline`` is immediate until then.
+    public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
+        decrypt(into: &inbox)
+        guard !touched.isEmpty || !streams.isEmpty else { return }
+        advance(to: now)
+        swap(&touched, &settling)
+        for slot in settling where needsFlush(slot) {
+            if table[Int(slot)].isStreaming {
+                streams.append(slot)
+            } else {
+                flushConnection(Int(slot), on: poller, into: &inbox)
+            }
+        }
+        settling.removeAll(keepingCapacity: true)
+        flushStreams(on: poller, into: &inbox)
+    }
+
+    /// Flushes the next batch of queued streams.
+    private mutating func flushStreams(on poller: borrowing Poller, into inbox: inout [Inbound]) {
+        var writes = 0
+        let sent = counters.bytesSent
+        while writes < Self.maxStreamsPerIteration,
+            counters.bytesSent - sent < Self.maxStreamBytesPerIteration,
+            let slot = streams.next()
+        {
+            guard needsFlush(slot) else { continue }
+            if table[Int(slot)].wantsWrite { writes += 1 }
+            flushConnection(Int(slot), on: poller, into: &inbox)
+        }
+    }
+
+    private func needsFlush(_ slot: UInt32) -> Bool {
+        table.isOpen(Int(slot)) && table[Int(slot)].isTouched
+    }
+
+    /// The maximum number of streams written per iteration, which takes about half a millisecond.
+    static let maxStreamsPerIteration = 128
+    /// The budget of stream bytes per iteration. The last stream may exceed it.
+    static let maxStreamBytesPerIteration: UInt64 = 1 << 20
+
+    /// Marks a connection to be flushed at the end of the iteration.
+    mutating func touch(_ index: Int) {
+        bufferedOutput += table[index].takeOutputGrowth()
+        guard !table[index].isTouched else { return }
+        table[index].isTouched = true
+        touched.append(UInt32(index))
+    }
+
+    /// Reads once. The poller reports the socket again if more data remains.
+    mutating func receive(_ index: Int, into inbox: inout [Inbound]) {
+        switch table[index].receive(into: buffer.bytes, at: tickContext) {
+        case .bytes(let count):
+            counters.bytesReceived += UInt64(count)
+            self.count(count, for: index)
+        case .end: break
+        case .nothing: return
+        case .broken: return drop(index, into: &inbox)
+        }
+        touch(index)
+        if table[index].bodyBytes != table[index].arrivingBytes { countBody(of: index) }
+        dispatchNextRequest(index, into: &inbox)
+    }
+
+    /// Updates the total size of the arriving bodies. While it exceeds the limit, a large body that grows is
+    /// rejected, unless it is the only one.
+    mutating func countBody(of index: Int) {
+        let count = table[index].arrivingBytes
+        if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
+        bodyBytes += count - table[index].bodyBytes
+        table[index].bodyBytes = count
+        guard bodyBytes > limits.partialBodies, count > Self.smallBody, count < bodyBytes,
+            let request = table[index].http.partialRequest, !reserve.matches(request)
+        else { return }
+        table[index].http.rejectPartialRequest(
+            Self.overloadedResponse("too many large requests at a time"), at: tickContext)
+        countBody(of: index)
+    }
+
+    /// Bodies up to this size are never rejected because of the total limit.
+    private static var smallBody: Int { 64 * 1024 }
+
+    private mutating func flushConnection(
+        _ index: Int, on poller: borrowing Poller, into inbox: inout [Inbound]
+    ) {
+        table[index].isTouched = false
+        if table[index].tlsState == .handshake {
+            // During a handshake, only a close or a timeout can be due.
+            if table[index].http.shouldClose { return remove(index) }
+            return schedule(index, table[index].deadline)
+        }
+        if table[index].wantsWrite {
+            guard let count = table[index].write(at: tickContext) else { return drop(index, into: &inbox) }
+            counters.bytesSent += UInt64(count)
+            bufferedOutput += table[index].takeOutputGrowth()
+            self.count(count, for: index)
+            dispatchNextRequest(index, into: &inbox)
+        }
+        guard !table[index].finish(at: tickContext) else { return drop(index, into: &inbox) }
+        if table[index].takeDrainReport() { inbox.append(.drained(table.id(at: index))) }
+        let interest = table[index].wantedInterest
+        if interest != table[index].interest {
+            table[index].interest = interest
+            do throws(SystemError) {
+                try poller.change(table[index].socket, token: token(at: index), to: interest)
+            } catch {
+                return drop(index, into: &inbox)
+            }
+        }
+        schedule(index, table[index].deadline)
+    }
+
+    /// Ensures that ``expire(at:on:into:)`` checks a connection no later than its deadline.
+    mutating func schedule(_ index: Int, _ deadline: Instant) {
+        guard deadline != .never else { return }
+        let tick = wheel.tick(for: deadline)
+        guard tick < table.scheduled(index) else { return }
+        table.setScheduled(index, tick)
+        wheel.insert(UInt32(index), at: tick)
+    }
+
+    /// Closes a connection, and notifies the owner if it is watched or has a request in flight.
+    mutating func drop(_ index: Int, into inbox: inout [Inbound]) {
+        if table[index].awaitsResponse || table[index].isWatched {
+            inbox.append(.closed(table.id(at: index)))
+        }
+        remove(index)
+    }
+
+    /// Closes the connections whose clients have read none of their waiting output for `span`.
+    public mutating func dropReaders(
+        stalledFor span: Instant.TimeAmount, at now: Instant, into inbox: inout [Inbound]
+    ) {
+        for index in 0..<table.slotCount where table.isOpen(index) {
+            if let since = table[index].http.stalledSince, now - since >= span { drop(index, into: &inbox) }
+        }
+    }
+
+    mutating func remove(_ index: Int) {
+        counters.closed += 1
+        if let reservation = table[index].reserved {
+            if reservation == .unproven { counters.rejected += 1 }
+            reserved.removeAll { $0 == UInt32(index) }
+        }
+        if table[index].account > 0 { accounts[table[index].account].connections -= 1 }
+        bodyBytes -= table[index].bodyBytes
+        bufferedOutput -= table[index].countedOutput
+        if table[index].tlsState == .handshake { table[index].socket.shutDown() }
+        table.remove(index)
+    }
+}
+
+extension HTTPServer {
+    /// The response for a client over the connection limit.
+    static let overloadedResponse = overloadedResponse("too many connections")
+
+    private static func overloadedResponse(_ detail: StaticString) -> Response {
+        let problem = """
+            {"type":"/problems/overloaded","code":"overloaded","title":"Overloaded","status":503,\
+            "detail":"\(detail)","applied":"no","retry":"safe"}\n
+            """
+        var response = Response(
+            status: 503, contentType: "application/problem+json", body: Array(problem.utf8))
+        response.setField("Retry-After", "1")
+        response.closes = true
+        return response
+    }
+
+    /// How long a connection in a reserved slot may take to send its request head.
+    private static let reservedHeadTimeout = Instant.TimeAmount.seconds(1)
+
+    /// Accepts a bounded number of pending connections.
+    mutating func acceptPending(on poller: borrowing Poller) {
+        for _ in 0..<Acceptor.maxAcceptsPerIteration {
+            let socket = acceptor.accept(at: tickContext.now, on: poller, rejected: &counters.rejected)
+            guard let socket else { return }
+            counters.accepted += 1
+            let isReserved = table.count - reserved.count >= maxConnections
+            guard !isReserved || reserved.count < reserve.slots || dropUnproven() else {
+                counters.rejected += 1
+                counters.closed += 1
+                continue
+            }
+            let connectionInfo = ConnectionInfo(address: SocketAddress(connectedTo: socket)?.host ?? "")
+            let http =
+                isReserved
+                ? reservedConnection(for: connectionInfo)
+                : Connection(limits: limits, at: tickContext, admission: admission(for: connectionInfo))
+            let index = Int(
+                table.insert(Slot(socket: socket, http: http, connectionInfo: connectionInfo)).slot)
+            if isReserved {
+                table[index].reserved = .unproven
+                reserved.append(UInt32(index))
+            }
+            do throws(SystemError) {
+                try poller.add(table[index].socket, token: token(at: index), for: .read)
+            } catch {
+                // The kernel's limit on watched descriptors was reached. Treat it like running out of
+                // descriptors.
+                if !isReserved { counters.rejected += 1 }
+                remove(index)
+                continue
+            }
+            schedule(index, table[index].deadline)
+        }
+    }
+
+    /// Evicts the oldest unqualified connection from the reserve, so that silent clients can't lock out
+    /// qualifying requests.
+    private mutating func dropUnproven() -> Bool {
+        let oldest = reserved.first { table[Int($0)].reserved == .unproven }
+        guard let oldest else { return false }
+        remove(Int(oldest))
+        return true
+    }
+
+    /// Creates a connection for a reserved slot. It has a short head timeout, and rejects other requests
+    /// before reading their bodies.
+    private func reservedConnection(for connectionInfo: ConnectionInfo) -> Connection {
+        var limits = limits
+        limits.headTimeout = Self.reservedHeadTimeout
+        return Connection(
+            limits: limits, at: tickContext, admission: admission(for: connectionInfo, isReserved: true))
+    }
+
+    /// Returns the admission check for this connection's requests, or nil if all are admitted.
+    func admission(for connectionInfo: ConnectionInfo, isReserved: Bool = false) -> Connection.Admission? {
+        let (reserve, admission) = (reserve, admission)
+        if isReserved {
+            return { request in
+                reserve.matches(request) ? admission?(request, connectionInfo) : Self.overloadedResponse
+            }
+        }
+        guard let admission else { return nil }
+        return { request in admission(request, connectionInfo) }
+    }
+}

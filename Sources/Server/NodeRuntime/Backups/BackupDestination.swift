@@ -1,0 +1,104 @@
+// The destination of scheduled backups: a directory or an S3 bucket.
+import Glibc
+import Platform
+import WAL
+
+/// A flat set of files that are written atomically. Subdirectories are ignored.
+protocol BackupDestination: AnyObject {
+    /// Returns the names of the files.
+    func list() throws -> [String]
+    /// Writes the chunks that `next` returns until it returns nil. After an error nothing of the file is
+    /// left.
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws
+    /// Deletes a file. A missing file is not an error.
+    func remove(_ name: String) throws
+    /// Deletes the leftovers of interrupted writes of the selected files, on a best-effort basis.
+    func removeUnfinished(where isSelected: (String) -> Bool)
+    /// Removes other users' access to backups that earlier releases left readable.
+    func restrictPermissions()
+    /// The free space in bytes; nil if there is no known limit.
+    var freeBytes: Int? { get }
+    /// The bytes that deleting a file would add to ``freeBytes``.
+    func size(of name: String) -> Int
+}
+
+extension BackupDestination {
+    /// Only a directory has file permissions.
+    func restrictPermissions() {}
+}
+
+final class BackupDirectory: BackupDestination {
+    private static let unfinished = ".part"
+
+    private let path: String
+    private let disk = PosixDisk()
+
+    /// Creates the directory if it is missing.
+    init(_ path: String) throws(DiskError) {
+        self.path = path
+        guard access(path, F_OK) != 0 else { return }
+        try disk.createDirectory(path)
+        try disk.syncDirectory("\(path)/..")
+    }
+
+    func list() throws -> [String] { try disk.list(path) }
+
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
+        var current = "\(path)/\(name)\(Self.unfinished)"
+        let file = try disk.create(current)
+        defer { disk.close(file) }
+        do {
+            var offset = 0
+            while let chunk = try next() {
+                try disk.write(chunk, to: file, at: offset)
+                try disk.startWriteback(file)
+                offset += chunk.count
+            }
+            try disk.sync(file)
+            try disk.rename(current, to: "\(path)/\(name)")
+            current = "\(path)/\(name)"
+            try disk.syncDirectory(path)
+        } catch {
+            try? disk.remove(current)
+            throw error
+        }
+    }
+
+    func remove(_ name: String) throws {
+        do throws(DiskError) {
+            try disk.remove("\(path)/\(name)")
+        } catch {
+            guard error.code == DiskError.noEntry else { throw error }
+        }
+    }
+
+    func removeUnfinished(where isSelected: (String) -> Bool) {
+        for name in (try? list()) ?? [] where name.hasSuffix(Self.unfinished) {
+            if isSelected(String(name.dropLast(Self.unfinished.count))) { try? remove(name) }
+        }
+    }
+
+    func restrictPermissions() {
+        for name in (try? list()) ?? [] where name.hasSuffix(".parley") || name.hasSuffix(".changes") {
+            FilePermissions.closeToOthers("\(path)/\(name)")
+        }
+    }
+
+    var freeBytes: Int? {
+        // Some network file systems report a size of zero.
+        guard let space = FileSystemSpace(of: path), space.total > 0 else { return nil }
+        return space.free
+    }
+
+    func size(of name: String) -> Int {
+        var status = stat()
+        return stat("\(path)/\(name)", &status) == 0 ? Int(status.st_size) : 0
+    }
+}
+
+/// An error in writing or reading a backup.
+struct BackupError: Error, CustomStringConvertible {
+    let description: String
+
+    init(_ description: String) { self.description = description }
+}

@@ -1,0 +1,87 @@
+// Incremental backups: the log entries between full backups, copied to the same destination. They allow a
+// restore to any later time.
+import Consensus
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// The thread that writes one incremental file.
+struct IncrementalCopy: ~Copyable {
+    let changes: IncrementalFile
+    let name: BackupFileName
+    let plan: ScheduledBackups
+    /// The space to leave free for the next full backup, without which retention could not free any.
+    let reserve: Int
+    let reports: Mailbox<NodeInput>
+
+    consuming func run() {
+        try? CurrentThread.lowerPriority()
+        do {
+            try write(to: try plan.open())
+            reports.deliver(.incrementalBackup(upTo: LogIndex(name.last), failure: nil))
+        } catch { reports.deliver(.incrementalBackup(upTo: nil, failure: "\(error)")) }
+    }
+
+    func write(to destination: any BackupDestination) throws {
+        var rest = changes.encode()[...]
+        if let free = destination.freeBytes, free < rest.count + reserve {
+            throw BackupError(
+                "no space left: \(free) bytes are free, the changes need \(rest.count) and the next full "
+                    + "backup \(reserve)")
+        }
+        try destination.write(name.text) {
+            defer { rest = rest.dropFirst(512 << 10) }
+            return rest.isEmpty ? nil : Array(rest.prefix(512 << 10))
+        }
+    }
+}
+
+/// The progress of incremental backups since the last full backup.
+struct IncrementalScheduler {
+    /// The token of the log reads for incremental files. No request uses it.
+    static let token = UInt64.max - 1
+    /// The number of bytes of entries at which a file is written.
+    static let maxBytes = 8 << 20
+
+    /// The last entry that has been backed up.
+    var last: LogIndex
+    /// Describes that entry; nil until it was read from the log.
+    var link: IncrementalFile.PreviousEntry?
+    /// When the next file is due; `.never` while one is in progress.
+    var next: Instant
+    /// The last index for the next file, and the time at which it was the last committed entry.
+    var target: (index: LogIndex, time: WallTime?)?
+    var gathered: [Entry] = []
+    var bytes = 0
+    /// The time in the name of the file that is being written.
+    var writingSince: WallTime?
+    /// Describes the last entry of that file.
+    var writingLink: IncrementalFile.PreviousEntry?
+    /// Whether the next file should be written immediately.
+    var isUrgent = false
+    /// Whether a full backup succeeded while incremental files were failing. Their entries may then be
+    /// skipped, since they may never fit.
+    var maySkip = false
+
+    /// Continues after a full backup.
+    init(after base: BaseID, at now: Instant) {
+        (last, next) = (base.position.index, now)
+        link = IncrementalFile.PreviousEntry(term: base.position.term, fingerprint: nil)
+    }
+
+    /// The first entry that has not been read.
+    var unread: LogIndex { link == nil ? last : (gathered.last?.index ?? last).next }
+
+    /// Copies now: the next snapshot will compact the current log, and under load that happens before the
+    /// next scheduled copy.
+    mutating func logWasCompacted(at now: Instant) {
+        if next == .never { isUrgent = true } else { next = now }
+    }
+}
+
+extension IncrementalFile.PreviousEntry {
+    init(_ entry: Entry) { self.init(term: entry.term, fingerprint: IncrementalFile.fingerprint(of: entry)) }
+}

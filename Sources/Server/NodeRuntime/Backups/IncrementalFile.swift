@@ -1,0 +1,139 @@
+// The format of an incremental backup file: committed log entries, and the fields that tie them to one
+// history.
+import Consensus
+import Primitives
+import Store
+
+/// Identifies a full backup by its contents, whatever the file is called.
+struct BaseID: Equatable, Sendable {
+    let position: LogPosition
+    let revision: Revision
+    let time: WallTime
+}
+
+extension BaseID {
+    init(_ header: CheckpointHeader) {
+        self.init(
+            position: LogPosition(index: header.index, term: header.term), revision: header.revision,
+            time: header.lastTime)
+    }
+}
+
+/// A file of consecutive committed entries: a magic string, the header, the number of entries, the entries,
+/// and a checksum of all of these.
+struct IncrementalFile {
+    /// The entry before a file's first one.
+    struct PreviousEntry: Equatable, Sendable {
+        let term: Term
+        /// See ``IncrementalFile/fingerprint(of:)``; nil if the entry is known only from a snapshot.
+        let fingerprint: UInt32?
+    }
+
+    /// The source of the entries.
+    struct Origin: Equatable, Sendable {
+        /// See ``BackupOwner/writer``.
+        let writer: UInt64
+        let history: HistoryID?
+        /// The writer's newest full backup.
+        let base: BaseID
+        let previous: PreviousEntry
+    }
+
+    struct Header: Equatable, Sendable {
+        /// The maximum size of an encoded header.
+        static let maxBytes = 256
+
+        let cluster: ClusterID
+        /// No further entries were committed up to this time.
+        let until: WallTime
+        /// Nil in format 1, which earlier releases wrote.
+        let origin: Origin?
+    }
+
+    let header: Header
+    let entries: [Entry]
+
+    static func fingerprint(of entry: Entry) -> UInt32 {
+        CRC32C.checksum(entry.payload, continuing: UInt32(truncatingIfNeeded: entry.term.rawValue))
+    }
+
+    func encode() -> [UInt8] {
+        var writer = ByteWriter(capacity: entries.reduce(Header.maxBytes) { $0 + $1.payload.count + 24 })
+        header.write(to: &writer)
+        writer.varint(UInt64(entries.count))
+        for entry in entries {
+            writer.counter(entry.index)
+            writer.counter(entry.term)
+            writer.byte(entry.kind.rawValue)
+            writer.sized(entry.payload)
+        }
+        writer.fixed(CRC32C.checksum(writer.bytes))
+        return writer.take()
+    }
+}
+
+extension IncrementalFile {
+    init(decoding bytes: [UInt8]) throws(ByteReaderError) {
+        var trailer = ByteReader(bytes.suffix(4))
+        guard try trailer.fixed() == CRC32C.checksum(bytes.dropLast(4)) else { throw .malformed }
+        var reader = ByteReader(bytes.dropLast(4))
+        let header = try Header(from: &reader)
+        var entries: [Entry] = []
+        for _ in 0..<(try reader.count()) {
+            let (index, term): (LogIndex, Term) = (try reader.counter(), try reader.counter())
+            guard let kind = Entry.Kind(rawValue: try reader.byte()), index.rawValue < .max,
+                entries.last.map({ $0.index.next == index && $0.term <= term }) ?? true
+            else { throw .malformed }
+            entries.append(Entry(index: index, term: term, kind: kind, payload: Array(try reader.sized())))
+        }
+        try reader.expectEnd()
+        self.init(header: header, entries: entries)
+    }
+}
+
+extension IncrementalFile.Header {
+    private static func magic(_ format: Int) -> [UInt8] { Array("parley changes \(format)\n".utf8) }
+
+    init(from reader: inout ByteReader) throws(ByteReaderError) {
+        let magic = Array(try reader.raw(Self.magic(1).count))
+        guard magic == Self.magic(1) || magic == Self.magic(2) else { throw .malformed }
+        cluster = try reader.counter()
+        until = WallTime(milliseconds: try reader.signed())
+        guard magic == Self.magic(2) else {
+            origin = nil
+            return
+        }
+        let writer: UInt64 = try reader.fixed()
+        let history: HistoryID? = try reader.bool() ? try reader.counter(HistoryID.self) : nil
+        let base = BaseID(
+            position: LogPosition(index: try reader.counter(), term: try reader.counter()),
+            revision: try reader.counter(), time: WallTime(milliseconds: try reader.signed()))
+        let term: Term = try reader.counter()
+        let fingerprint: UInt32? = try reader.bool() ? try reader.fixed() as UInt32 : nil
+        origin = IncrementalFile.Origin(
+            writer: writer, history: history, base: base,
+            previous: IncrementalFile.PreviousEntry(term: term, fingerprint: fingerprint))
+    }
+
+    fileprivate func write(to writer: inout ByteWriter) {
+        writer.raw(Self.magic(origin == nil ? 1 : 2))
+        writer.counter(cluster)
+        writer.signed(until.milliseconds)
+        guard let origin else { return }
+        writer.fixed(origin.writer)
+        writer.bool(origin.history != nil)
+        if let history = origin.history { writer.counter(history) }
+        writer.counter(origin.base.position.index)
+        writer.counter(origin.base.position.term)
+        writer.counter(origin.base.revision)
+        writer.signed(origin.base.time.milliseconds)
+        writer.counter(origin.previous.term)
+        writer.bool(origin.previous.fingerprint != nil)
+        if let fingerprint = origin.previous.fingerprint { writer.fixed(fingerprint) }
+    }
+}
+
+extension Entry {
+    /// When the command was proposed; nil for other entries.
+    var commandTime: WallTime? { kind == .command ? (try? Command(decoding: payload))?.time : nil }
+}

@@ -1,0 +1,244 @@
+// Rolls a backup forward to a later time, using the incremental files of the same history.
+import Consensus
+import Primitives
+import Store
+
+extension LoadedBackup {
+    /// Applies the entries committed after the backup at `path`, up to `instant`. The incremental files are
+    /// in `directory`, or else beside the backup.
+    mutating func rollForward(to instant: WallTime, from path: String, in directory: String?) throws {
+        let nameStart = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
+        let beside = nameStart == path.startIndex ? "." : String(path[..<nameStart])
+        var replay = IncrementalReplay(
+            after: header, of: keyspace.historyID, named: BackupFileName(String(path[nameStart...])),
+            in: directory ?? beside,
+            until: instant)
+        try replay.run(on: &keyspace)
+        (summary.revision, summary.time, summary.keys) = (
+            keyspace.revision, keyspace.lastTime, keyspace.count
+        )
+    }
+}
+
+/// A directory may hold the files of several clusters, nodes and restores, with the same log indexes.
+///
+/// A file is used only if it is tied to the backup, by its history or its writer, and if it agrees with every
+/// entry that is known so far.
+struct IncrementalReplay {
+    private struct Candidate {
+        let name: BackupFileName
+        let header: IncrementalFile.Header
+    }
+
+    /// A file that ends this many milliseconds before the backup's last change can't follow it, even allowing
+    /// for clock skew.
+    private static let clockSkew: Int64 = 5_000
+
+    private let base: BaseID
+    private let cluster: ClusterID
+    private let history: HistoryID?
+    private let baseName: BackupFileName?
+    private let directory: String
+    private let instant: WallTime
+    /// The fingerprints of the entries after the base, up to the first one after the instant.
+    private var fingerprints: [UInt32] = []
+    /// The state is known to be complete up to this time.
+    private var completeUntil: WallTime
+    private var hasPassedInstant = false
+    private var damaged: [BackupFileName] = []
+    /// The number of files that were skipped because they belong to another history.
+    private var foreignFileCount = 0
+    /// The revisions of the full backups of earlier releases.
+    private var untaggedBackups: [(name: BackupFileName, revision: Revision)] = []
+
+    init(
+        after header: CheckpointHeader, of history: HistoryID?, named name: BackupFileName?,
+        in directory: String, until: WallTime
+    ) {
+        (base, cluster, self.history, baseName) = (BaseID(header), header.cluster, history, name)
+        (self.directory, instant, completeUntil) = (directory, until, header.lastTime)
+    }
+
+    mutating func run(on keyspace: inout Keyspace) throws {
+        var pending = try candidates()
+        while let next = pending.firstIndex(where: { $0.name.first <= keyspace.appliedIndex.rawValue + 1 }) {
+            let name = pending.remove(at: next).name
+            guard let file = try load(name) else {
+                // Another node's file may have the same entries.
+                damaged.append(name)
+                continue
+            }
+            if try continues(keyspace, with: file, named: name) {
+                apply(file, to: &keyspace)
+            } else {
+                foreignFileCount += 1
+            }
+        }
+        guard completeUntil < instant else { return }
+        let next = keyspace.appliedIndex.rawValue + 1
+        if let file = damaged.first(where: { $0.first <= next && next <= $0.last }) {
+            throw StartError.failure(
+                "\(file.text) is damaged or unreadable; the files before it end at \(completeUntil.rfc3339)")
+        }
+        var text =
+            """
+            the backup and its incremental files end at \(completeUntil.rfc3339): use a later backup, or \
+            more incremental files
+            """
+        if pending.isEmpty { text += "; if nothing was written since, pass that time to --at" }
+        if !pending.isEmpty { text += "; the file with entry \(next) is missing" }
+        if foreignFileCount > 0 {
+            text += "; \(foreignFileCount) incremental files in \(directory) belong to another history"
+            if history == nil { text += ", or were written after an upgrade" }
+        }
+        throw StartError.failure(text)
+    }
+
+    // MARK: Choosing files
+
+    /// Returns the files that are tied to the backup, in the order in which they were written.
+    private mutating func candidates() throws -> [Candidate] {
+        let names = try PosixDisk().list(directory).compactMap { BackupFileName($0) }
+        var all: [Candidate] = []
+        for name in names.sorted(by: { ($0.time, $0.first) < ($1.time, $1.first) }) {
+            if name.isFull {
+                if name.tag == nil, let revision = revision(of: name) {
+                    untaggedBackups.append((name, revision))
+                }
+            } else if name.last >= base.position.index.rawValue {
+                // Another user's file may be unreadable. That matters only if its entries are needed.
+                var reader = ByteReader((try? read(name, upTo: IncrementalFile.Header.maxBytes)) ?? [])
+                if let header = try? IncrementalFile.Header(from: &reader) {
+                    all.append(Candidate(name: name, header: header))
+                } else {
+                    damaged.append(name)
+                }
+            }
+        }
+        let count = all.count(where: hasLaterEntries)
+        all.removeAll {
+            $0.header.cluster != cluster
+                || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
+        }
+        // Use the backup's history ID. Without one, use the tag in its name, or else its contents.
+        let tag = history?.rawValue ?? baseName?.tag
+        var tags = Set(tag.map { [$0] } ?? all.filter(isTiedByContents).compactMap(\.header.origin?.writer))
+        // A history that got its ID after the backup also continues in other nodes' files.
+        let origins = all.compactMap(\.header.origin)
+        if history == nil {
+            tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
+        }
+        // A file that ends with the backup only serves to tie it to a writer.
+        all = all.filter(hasLaterEntries)
+        all.removeAll { candidate in
+            guard let origin = candidate.header.origin else { return !tags.isEmpty }
+            return !tags.contains(origin.writer)
+                && !(origin.history.map { tags.contains($0.rawValue) } ?? false)
+        }
+        foreignFileCount = count - all.count
+        return all
+    }
+
+    private func hasLaterEntries(_ candidate: Candidate) -> Bool {
+        candidate.name.last > base.position.index.rawValue
+    }
+
+    /// Whether the file names the backup as its base, or holds the backup's last change.
+    private func isTiedByContents(_ candidate: Candidate) -> Bool {
+        guard let origin = candidate.header.origin else { return false }
+        if origin.base == base { return true }
+        guard candidate.name.first <= base.position.index.rawValue, let file = try? load(candidate.name)
+        else {
+            return false
+        }
+        let before = file.entries.prefix { $0.index <= base.position.index }
+        return before.last?.term == base.position.term && before.compactMap(\.commandTime).max() == base.time
+    }
+
+    /// Whether the file continues the history that was replayed so far. Throws if it shows that there were
+    /// two histories at the wanted time, since either could be meant.
+    private func continues(_ keyspace: Keyspace, with file: IncrementalFile, named name: BackupFileName)
+        throws
+        -> Bool
+    {
+        let (start, previous) = (base.position.index.rawValue, file.header.origin?.previous)
+        let after = file.entries.drop { $0.index.rawValue <= start }
+        if name.first <= start + 1 {
+            let term = file.entries.last { $0.index.rawValue == start }?.term ?? previous?.term
+            guard term == nil || term == base.position.term else { return false }
+        }
+        guard let first = after.first, first.term >= base.position.term else { return false }
+        if previous == nil, isAfterRestore(name, keyspace) { return false }
+        func differs(_ fingerprint: UInt32?, at index: UInt64) -> Bool {
+            guard let fingerprint, index > start, index - start <= fingerprints.count else { return false }
+            return fingerprints[Int(index - start - 1)] != fingerprint
+        }
+        let breaksChain =
+            differs(previous?.fingerprint, at: name.first - 1)
+            || after.first { $0.index > keyspace.appliedIndex }.map { $0.term < keyspace.appliedTerm } == true
+        let fork =
+            breaksChain
+            ? after.startIndex
+            : after.prefix(fingerprints.count).firstIndex {
+                differs(IncrementalFile.fingerprint(of: $0), at: $0.index.rawValue)
+            }
+        guard let fork else { return true }
+        let time = after[fork...].lazy.compactMap(\.commandTime).first ?? file.header.until
+        guard time <= instant else { return false }
+        throw StartError.failure(
+            "\(name.text) contradicts earlier incremental files in \(directory): they are of different "
+                + "histories. Take a later backup, or move one history's files to another directory"
+        )
+    }
+
+    /// Files of earlier releases have no history ID. A restore appears as a jump in the revisions of the full
+    /// backups between them.
+    private func isAfterRestore(_ name: BackupFileName, _ keyspace: Keyspace) -> Bool {
+        guard
+            let own = untaggedBackups.last(where: { $0.name.node == name.node && $0.name.time <= name.time })
+        else { return false }
+        let (a, b) = (own.revision.rawValue, keyspace.revision.rawValue)
+        return max(a, b) - min(a, b) > 500_000_000
+    }
+
+    // MARK: Reading and applying
+
+    private mutating func apply(_ file: IncrementalFile, to keyspace: inout Keyspace) {
+        guard !hasPassedInstant else { return }
+        for entry in file.entries where entry.index > keyspace.appliedIndex {
+            fingerprints.append(IncrementalFile.fingerprint(of: entry))
+            if let time = entry.commandTime, time > instant {
+                (completeUntil, hasPassedInstant) = (instant, true)
+                return
+            }
+            switch entry.kind {
+            case .command:
+                _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
+                _ = keyspace.takeNotifications()
+            case .noop, .configuration: keyspace.skip(index: entry.index, term: entry.term)
+            }
+        }
+        completeUntil = max(completeUntil, file.header.until)
+    }
+
+    /// Returns nil if the file is damaged, or its entries do not match its name.
+    private func load(_ name: BackupFileName) throws -> IncrementalFile? {
+        let bytes = try read(name)
+        guard let file = try? IncrementalFile(decoding: bytes) else { return nil }
+        let matches =
+            name.first > 0 && file.entries.first?.index.rawValue == name.first
+            && file.entries.last?.index.rawValue == name.last
+        return matches ? file : nil
+    }
+
+    private func revision(of backup: BackupFileName) -> Revision? {
+        var reader = CheckpointReader()
+        try? reader.receive(try read(backup, upTo: 32 << 10))
+        return reader.header.flatMap { $0.cluster == cluster ? $0.revision : nil }
+    }
+
+    private func read(_ name: BackupFileName, upTo count: Int? = nil) throws -> [UInt8] {
+        let input = try BackupInput("\(directory)/\(name.text)")
+        return try input.read(upTo: count ?? input.size ?? 0)
+    }
+}

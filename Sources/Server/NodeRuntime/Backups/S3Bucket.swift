@@ -1,0 +1,212 @@
+// Backups in Amazon S3 or an S3-compatible store.
+import Synchronization
+
+/// Settings and state shared by all threads that write to one bucket.
+final class S3BucketSettings: Sendable {
+    let location: S3Location
+    let credentials: S3CredentialSource
+    let caBundle: String?
+    /// Failed uploads that could not be aborted yet. The credentials may not be allowed to list them.
+    fileprivate let abandoned = Mutex<[S3Bucket.Upload]>([])
+
+    init(_ url: String, variables: VariableLookup) throws(BackupError) {
+        location = try S3Location(url, variables: variables)
+        credentials = try S3CredentialSource(variables: variables)
+        caBundle = variables("AWS_CA_BUNDLE")
+    }
+}
+
+/// A key prefix in a bucket. A small file takes one request; a larger one is streamed as a multipart upload.
+final class S3Bucket: BackupDestination {
+    fileprivate struct Upload: Sendable {
+        let name, id: String
+    }
+
+    /// The minimum size of every part except the last.
+    private static let partSize = 5 << 20
+    private static let maxAbandoned = 64
+    private static let maxPages = 100_000
+
+    private let settings: S3BucketSettings
+    private let client: S3Client
+    /// The address at which a listing has succeeded.
+    private var address: S3Location.Address?
+
+    init(_ settings: S3BucketSettings) {
+        self.settings = settings
+        client = S3Client(
+            credentials: settings.credentials, region: settings.location.region,
+            caBundle: settings.caBundle)
+    }
+
+    var freeBytes: Int? { nil }
+    func size(of name: String) -> Int { 0 }
+
+    // MARK: Listing
+
+    func list() throws -> [String] { try list(startingWith: "") }
+
+    private func list(startingWith start: String) throws(S3Error) -> [String] {
+        let first = address ?? settings.location.address
+        do throws(S3Error) {
+            return try list(startingWith: start, at: first)
+        } catch {
+            // A virtual-hosted endpoint treats a path-style listing as a request for an object, which may be
+            // forbidden.
+            let mayBeOtherStyle =
+                first.bucketURL.hasSuffix("/")
+                ? (300..<500).contains(error.status)
+                : error.code == "NoSuchKey" || error.code == "AccessDenied"
+            guard address == nil, mayBeOtherStyle, let other = settings.location.alternative,
+                let names = try? list(startingWith: start, at: other)
+            else { throw error }
+            return names
+        }
+    }
+
+    private func list(startingWith start: String, at address: S3Location.Address) throws(S3Error) -> [String]
+    {
+        var request = S3Client.Request(
+            action: "ListObjectsV2", method: "GET", url: address.bucketURL,
+            query: ["delimiter": "/", "list-type": "2", "prefix": address.prefix + start])
+        var names: [String] = []
+        try forEachPage(of: &request, markers: ["NextContinuationToken": "continuation-token"]) { page in
+            names += page.values("Key").compactMap { Self.name(of: $0, at: address) }
+        }
+        self.address = address
+        return names
+    }
+
+    /// `markers` maps the response's pagination elements to their query parameters.
+    private func forEachPage(
+        of request: inout S3Client.Request, markers: [String: String], _ body: (S3Document) -> Void
+    ) throws(S3Error) {
+        for _ in 0..<Self.maxPages {
+            let page = try client.send(request).document
+            guard !page.has("ListAllMyBucketsResult") else {
+                throw S3Error(status: 404, description: "the URL names no bucket (\(request.action))")
+            }
+            body(page)
+            let previous = request.query
+            for (element, parameter) in markers { request.query[parameter] = page.value(element) }
+            let hasMarker = markers.values.contains { request.query[$0] != nil }
+            guard page.value("IsTruncated").map({ $0 == "true" }) ?? hasMarker else { return }
+            guard hasMarker, request.query != previous else { break }
+        }
+        throw S3Error(description: "the store's listing does not end (\(request.action))")
+    }
+
+    /// Returns nil for keys outside the prefix or nested below it, which some stores list despite the
+    /// delimiter.
+    private static func name(of key: String, at address: S3Location.Address) -> String? {
+        let name = key.dropFirst(address.prefix.count)
+        return key.hasPrefix(address.prefix) && !name.contains("/") ? String(name) : nil
+    }
+
+    // MARK: Deleting
+
+    func remove(_ name: String) throws {
+        do throws(S3Error) {
+            try client.send(request("DeleteObject", "DELETE", name))
+        } catch {
+            guard error.code == "NoSuchKey" else { throw error }
+        }
+    }
+
+    func removeUnfinished(where isSelected: (String) -> Bool) {
+        let known = settings.abandoned.withLock { uploads in
+            defer { uploads = [] }
+            return uploads
+        }
+        known.forEach(abort)
+        guard let address else { return }
+        var request = S3Client.Request(
+            action: "ListMultipartUploads", method: "GET", url: address.bucketURL,
+            query: ["delimiter": "/", "prefix": address.prefix, "uploads": ""], attempts: 2)
+        var listed: [Upload] = []
+        // This needs a permission that many policies lack. Backups work without it.
+        let markers = ["NextKeyMarker": "key-marker", "NextUploadIdMarker": "upload-id-marker"]
+        try? forEachPage(of: &request, markers: markers) { page in
+            for (key, id) in zip(page.values("Key"), page.values("UploadId")) {
+                if let name = Self.name(of: key, at: address) { listed.append(Upload(name: name, id: id)) }
+            }
+        }
+        for upload in listed where isSelected(upload.name) { abort(upload) }
+    }
+
+    private func abort(_ upload: Upload) {
+        var request = request("AbortMultipartUpload", "DELETE", upload.name, ["uploadId": upload.id])
+        request.attempts = 2
+        do throws(S3Error) {
+            try client.send(request)
+        } catch {
+            guard error.status != 404 else { return }
+            settings.abandoned.withLock {
+                $0 = Array(($0.filter { $0.id != upload.id } + [upload]).suffix(Self.maxAbandoned))
+            }
+        }
+    }
+
+    // MARK: Writing
+
+    func write(_ name: String, from next: () throws -> [UInt8]?) throws {
+        var (isAtEnd, etags) = (false, [String]())
+        func nextPart() throws -> [UInt8] {
+            // A file has at most 10,000 parts, so later ones are larger.
+            let size = Self.partSize * (1 + etags.count / 1_000)
+            var part: [UInt8] = []
+            while !isAtEnd, part.count < size {
+                if let chunk = try next() { part += chunk } else { isAtEnd = true }
+            }
+            return part
+        }
+        var part = try nextPart()
+        if isAtEnd {
+            try client.send(request("PutObject", "PUT", name, body: part))
+            return
+        }
+        let created = try client.send(
+            request("CreateMultipartUpload", "POST", name, ["uploads": ""], body: []))
+        guard let id = created.document.value("UploadId") else {
+            throw BackupError("the store returned no upload id (CreateMultipartUpload)")
+        }
+        let upload = Upload(name: name, id: id)
+        do {
+            while !part.isEmpty {
+                let query = ["partNumber": "\(etags.count + 1)", "uploadId": id]
+                etags.append(
+                    try client.send(request("UploadPart", "PUT", name, query, body: part)).etag ?? "")
+                part = try nextPart()
+            }
+            try complete(upload, etags: etags)
+        } catch {
+            abort(upload)
+            throw error
+        }
+    }
+
+    private func complete(_ upload: Upload, etags: [String]) throws {
+        let parts = etags.enumerated().map { offset, tag in
+            "<Part><PartNumber>\(offset + 1)</PartNumber><ETag>\(S3Document.escaped(tag))</ETag></Part>"
+        }
+        let body = Array("<CompleteMultipartUpload>\(parts.joined())</CompleteMultipartUpload>".utf8)
+        var failure: S3Error
+        do throws(S3Error) {
+            let document = try client.send(
+                request("CompleteMultipartUpload", "POST", upload.name, ["uploadId": upload.id], body: body)
+            ).document
+            if document.has("CompleteMultipartUploadResult") { return }
+            failure = S3Error(description: "the store did not confirm the upload (CompleteMultipartUpload)")
+        } catch { failure = error }
+        // An attempt whose response was lost or cut short may have succeeded.
+        guard (try? list(startingWith: upload.name))?.contains(upload.name) == true else { throw failure }
+    }
+
+    private func request(
+        _ action: String, _ method: String, _ name: String, _ query: [String: String] = [:],
+        body: [UInt8]? = nil
+    ) -> S3Client.Request {
+        S3Client.Request(
+            action: action, method: method, url: settings.location.url(of: name), query: query, body: body)
+    }
+}

@@ -1,0 +1,141 @@
+// Backups that a node writes on a schedule, preferably to another machine.
+import API
+import Consensus
+import Diagnostics
+import NodeCore
+import Platform
+public import Primitives
+import Replication
+import Store
+import Telemetry
+
+/// The settings for a node's scheduled backups.
+public struct ScheduledBackups: Sendable {
+    /// The directory or URL, as the operator gave it.
+    let destination: String
+    /// Nil if the destination is a directory.
+    private let bucket: S3BucketSettings?
+    /// The time between full backups.
+    let interval: Instant.TimeAmount
+    let retention: BackupRetention
+
+    /// Creates the settings for backups to a directory, which is created if it is missing, or to a bucket
+    /// URL, for which the `AWS_…` variables are read.
+    public init(
+        to destination: String, every interval: Instant.TimeAmount, count: Int, variables: VariableLookup
+    ) throws(StartError) {
+        guard !destination.isEmpty else { throw .usage("--backup-to is empty: give a directory or a bucket") }
+        guard !destination.utf8.contains(where: { $0 < 32 }) else {
+            throw .usage("--backup-to has a control character, such as a Windows line ending")
+        }
+        (self.destination, self.interval) = (destination, interval)
+        retention = BackupRetention(count: count, interval: interval)
+        guard destination.firstRange(of: "://") != nil else {
+            bucket = nil
+            return
+        }
+        do throws(BackupError) {
+            bucket = try S3BucketSettings(destination, variables: variables)
+        } catch {
+            // The URL is omitted because it may contain a password.
+            throw .usage("--backup-to: \(error)")
+        }
+    }
+
+    /// The time between incremental files: one sixtieth of the backup interval, but at least one second.
+    var incrementalInterval: Instant.TimeAmount {
+        max(.seconds(1), Instant.TimeAmount(nanoseconds: interval.nanoseconds / 60))
+    }
+
+    func open() throws -> any BackupDestination {
+        if let bucket { S3Bucket(bucket) } else { try BackupDirectory(destination) }
+    }
+}
+
+/// A full backup that incremental files can follow.
+struct BackupBase: Sendable {
+    /// The space that a file system needs in addition to a backup's size.
+    static let spareBytes = 64 << 10
+
+    let id: BaseID
+    let bytes: Int
+}
+
+/// The progress of a full backup.
+enum BackupProgress: Sendable {
+    /// The destination was listed. `copied` is the last entry in this node's incremental files; `isFirst`
+    /// means that it has no full backup there.
+    case began(BackupBase, copied: LogIndex?, isFirst: Bool)
+    /// The backup was written. `untagged` counts the files of earlier releases with this node's name.
+    case finished(BackupBase, retentionFailure: String?, untagged: Int)
+}
+
+/// The schedule and status of a node's full backups.
+struct BackupScheduler {
+    /// The delay before a failed backup is retried.
+    static let retryDelay = Instant.TimeAmount.seconds(60)
+    /// How long a node may be out of date, for example during an election, before its backups count as
+    /// failed.
+    static let gracePeriod = Instant.TimeAmount.seconds(5)
+
+    let plan: ScheduledBackups
+    /// See ``BackupOwner/writer``; set before the node runs.
+    var writer: UInt64 = 0
+    /// When the node next checks whether it is current and a backup is due.
+    var next: Instant
+    var due: Instant
+    /// When the last backup became due.
+    var dueSince = (instant: Instant.zero, time: WallTime(milliseconds: 0))
+    /// The log index that the due backup must include; nil until a backup is due.
+    var requiredIndex: LogIndex?
+    var isCopying = false
+    /// The newest backup that is written or being written; nil after a failure that leaves none.
+    var base: BackupBase?
+    /// The newest backup that this process has completed.
+    var written: BackupBase?
+    /// Whether the destination had no backup of this node when the last one began.
+    var isFirst = false
+    var lastSuccess: Instant?
+    var notCurrentSince: Instant?
+    /// Whether the log was compacted past the last entry in the incremental files.
+    var hasGap = false
+    var isOverdue = false
+    var staleFailure, copyFailure, incrementalFailure, retentionFailure: String?
+
+    init(plan: ScheduledBackups, next: Instant) { (self.plan, self.next, due) = (plan, next, next) }
+
+    /// Why the backups can't be relied on; nil if they can.
+    var failure: String? { staleFailure ?? copyFailure ?? incrementalFailure }
+
+    func stats(since start: Instant, at now: Instant) -> BackupStats {
+        BackupStats(
+            destination: plan.destination, interval: plan.interval, failure: failure,
+            age: lastSuccess.map { now - $0 },
+            uptime: now - start, retentionFailure: retentionFailure)
+    }
+}
+
+/// The metrics of scheduled backups.
+struct BackupMetrics {
+    private let failed, retentionFailed, age, interval: Metrics.Gauge
+
+    init(_ metrics: inout Metrics) {
+        failed = metrics.gauge(
+            "parley_backup_failed",
+            help: "1 if the last backup or incremental file failed, is overdue, or the node is not current.")
+        retentionFailed = metrics.gauge(
+            "parley_backup_retention_failed", help: "1 if expired backups could not be deleted.")
+        age = metrics.gauge(
+            "parley_backup_age_seconds",
+            help: "Time since the last backup, or since the node started; 0 if scheduled backups are off.")
+        interval = metrics.gauge(
+            "parley_backup_interval_seconds", help: "Time between scheduled backups; 0 if they are off.")
+    }
+
+    func set(_ scheduler: BackupScheduler, since start: Instant, at now: Instant, in metrics: inout Metrics) {
+        metrics.set(failed, to: scheduler.failure != nil || scheduler.isOverdue ? 1 : 0)
+        metrics.set(retentionFailed, to: scheduler.retentionFailure != nil ? 1 : 0)
+        metrics.set(age, to: (now - (scheduler.lastSuccess ?? start)).seconds)
+        metrics.set(interval, to: scheduler.plan.interval.seconds)
+    }
+}

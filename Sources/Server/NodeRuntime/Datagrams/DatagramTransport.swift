@@ -1,0 +1,241 @@
+// UDP traffic between nodes: gossip membership, clock probes, links and events. Consensus uses peer requests
+// instead and never depends on datagrams.
+import Clocks
+import FaultInjection
+import Gossip
+import Links
+import Platform
+import Primitives
+
+/// The node's UDP socket and the protocols that use it.
+///
+/// Only the node loop uses it. It is a class because storing its many fields inline would make the loop take
+/// minutes to compile.
+final class DatagramTransport {
+    struct Counters {
+        /// Datagrams that the kernel accepted, and those not sent because it did not or because the
+        /// receiver's address or key is unknown.
+        var sent: UInt64 = 0, unsent: UInt64 = 0
+        /// Datagrams that were accepted.
+        var received: UInt64 = 0
+        /// Datagrams that were dropped, by reason.
+        var rejected: [DatagramRejection: UInt64] = [:]
+    }
+
+    /// A sealed datagram queued for a peer.
+    private struct Outgoing {
+        var peer: NodeID
+        var bytes: [UInt8]
+    }
+
+    /// The maximum number of datagrams read per turn. The rest wait in the kernel, so that other work is not
+    /// starved.
+    private static let maxPerTurn = 256
+
+    /// The gossip view of which nodes are alive.
+    private(set) var membership: Membership
+    /// The estimates of the peers' clock offsets.
+    private(set) var probes: ClockProbes
+    /// Point-to-point messaging with retransmission.
+    let links: LinkLayer
+    /// Events gossiped to all nodes.
+    let events: EventLayer
+    private(set) var counters = Counters()
+    /// Changes of ``membership`` that have not been reported yet.
+    private(set) var transitions: [MemberTransition] = []
+
+    private let socket: UDPSocket
+    private var seal: DatagramCodec
+    private var cipher: DatagramCipher
+    /// Nothing is sent or accepted until the node loop has set it.
+    private(set) var policy = DatagramPolicy(encrypts: true, acceptsPlaintext: false)
+    private var hasNoPeers: Bool
+    private var addresses: [NodeID: SocketAddress] = [:]
+    private var buffer = [UInt8](repeating: 0, count: DatagramCodec.maxDatagramBytes + 1)
+    private var effects: [Membership.Effect] = []
+    private var outgoing: [Outgoing] = []
+    private var delayed = DelayQueue<Outgoing>()
+
+    /// `process` increases with each restart of the node.
+    init(
+        socket: consuming UDPSocket, seal: DatagramCodec, memberList: MemberList, process: UInt64,
+        at now: Instant
+    ) {
+        let (localID, peers) = (memberList.localID, memberList.peers.map(\.id))
+        self.socket = socket
+        self.seal = seal
+        cipher = DatagramCipher(cluster: memberList.cluster.rawValue, localID: localID)
+        hasNoPeers = peers.isEmpty
+        membership = Membership(
+            localID: localID, process: process, peers: peers, seed: Entropy.seed(), at: now)
+        links = LinkLayer(localID: localID, peers: peers, process: process)
+        events = EventLayer(
+            localID: localID, peers: peers, process: process, at: now, nameOf: memberList.name(of:))
+        probes = ClockProbes(peers: peers, seed: Entropy.seed(), at: now)
+    }
+
+    /// When ``wake(at:)`` must be called next.
+    var deadline: Instant {
+        // A single node has no peers to probe, but its events must still expire.
+        hasNoPeers
+            ? (events.events.isEmpty ? .never : events.deadline)
+            : min(
+                membership.deadline, probes.deadline, links.deadline, events.deadline, delayed.deadline)
+    }
+
+    /// Updates the set of peers.
+    func updatePeers(_ memberList: MemberList, at now: Instant) {
+        let peers = memberList.peers.map(\.id)
+        for peer in seal.known where !peers.contains(peer) {
+            _ = membership.remove(peer)
+            addresses[peer] = nil
+            cipher.forget(peer)
+        }
+        for peer in peers { _ = membership.add(peer, at: now) }
+        seal.known = Set(peers)
+        hasNoPeers = peers.isEmpty
+        probes.setPeers(peers, at: now)
+        links.updatePeers(peers)
+        events.updatePeers(peers, nameOf: memberList.name(of:))
+    }
+
+    /// `keys` authenticate the datagrams that `policy` leaves unencrypted.
+    func setKeys(_ keys: [SharedKey], _ policy: DatagramPolicy) {
+        (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
+        cipher.followsPeers = policy.isMigrating
+    }
+
+    /// Sets the address at which a peer receives datagrams.
+    func setAddress(_ address: SocketAddress, of peer: NodeID) { addresses[peer] = address }
+
+    /// Handles the received datagrams, except those that an injected partition drops.
+    func receive(at now: Instant, _ faults: FaultControl?) {
+        for _ in 0..<Self.maxPerTurn {
+            guard let count = socket.receive(into: &buffer) else { break }
+            do throws(DatagramRejection) {
+                // The buffer is one byte longer than any valid datagram, so a datagram that fills it is
+                // rejected.
+                let datagram = try open(buffer[..<min(count, buffer.count)])
+                if faults?.table.isBlocked(datagram.sender, membership.localID, at: now) == true {
+                    faults?.table.recordBlocked(datagram.sender, membership.localID, at: now)
+                    continue
+                }
+                counters.received += 1
+                handle(datagram, at: now)
+            } catch {
+                counters.rejected[error, default: 0] += 1
+            }
+        }
+        performEffects()
+    }
+
+    private func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRejection) -> Datagram {
+        if bytes.first == DatagramCipher.version { return try cipher.open(bytes, from: seal.known) }
+        var seal = seal
+        // The second byte says whether the sender has a key.
+        if policy.isMigrating, bytes.dropFirst().first == 0 { seal.keys = [] }
+        let datagram = try seal.open(bytes)
+        guard policy.acceptsPlaintext else { throw .unsealed }
+        return datagram
+    }
+
+    private func handle(_ datagram: Datagram, at now: Instant) {
+        let content = datagram.content[...]
+        switch datagram.service {
+        case .events: events.receive(content, from: datagram.sender, at: now)
+        case .links: links.receive(content, from: datagram.sender, at: now)
+        case .membership: membership.receive(content, from: datagram.sender, at: now, into: &effects)
+        case .clocks:
+            let clock = Clock.wallMicroseconds()
+            // Read the clock as late as possible, or the time spent in this turn would count as network
+            // delay.
+            let now = Clock.now()
+            if let response = probes.receive(content, from: datagram.sender, at: now, clock: clock) {
+                send(response, for: .clocks, to: datagram.sender)
+            }
+        }
+    }
+
+    /// Runs the timers that are due.
+    func wake(at now: Instant) {
+        if membership.deadline <= now { membership.wake(at: now, into: &effects) }
+        if probes.deadline <= now, let probe = probes.wake(at: Clock.now()) {
+            send(probe.payload, for: .clocks, to: probe.peer)
+        }
+        if links.deadline <= now { links.wake(at: now) }
+        if events.deadline <= now { events.wake(at: now) }
+        performEffects()
+    }
+
+    /// Announces to the peers that this node is leaving.
+    func leave(at now: Instant) {
+        membership.leave(at: now, into: &effects)
+        performEffects()
+    }
+
+    /// Removes and returns the pending changes of ``membership``.
+    func takeTransitions() -> [MemberTransition] {
+        defer { transitions.removeAll() }
+        return transitions
+    }
+
+    private func performEffects() {
+        for effect in effects {
+            switch effect {
+            case .send(let peer, let payload): send(payload, for: .membership, to: peer)
+            case .transition(let transition):
+                transitions.append(transition)
+                updateLivePeers(transition)
+            }
+        }
+        effects.removeAll(keepingCapacity: true)
+    }
+
+    /// Events are pushed only to peers that are considered alive. The others catch up later.
+    private func updateLivePeers(_ transition: MemberTransition) {
+        guard transition.member != membership.localID, transition.from != transition.to else { return }
+        events.send(to: membership.liveMembers)
+    }
+
+    private func send(_ content: [UInt8], for service: DatagramService, to peer: NodeID) {
+        let bytes =
+            policy.encrypts && !policy.plaintextPeers.contains(peer)
+            ? cipher.seal(content, for: service, to: peer) : seal.seal(content, for: service, to: peer)
+        guard let bytes else { return counters.unsent += 1 }
+        outgoing.append(Outgoing(peer: peer, bytes: bytes))
+    }
+
+    /// Sends the queued datagrams. Injected faults may delay, duplicate or drop them.
+    func flush(at now: Instant, _ faults: FaultControl?) {
+        links.flush(at: now)
+        for (peer, content) in links.takePayloads() { send(content, for: .links, to: peer) }
+        for (peer, content) in events.takePayloads() { send(content, for: .events, to: peer) }
+        while let datagram = delayed.next(at: now) { transmit(datagram) }
+        guard !outgoing.isEmpty else { return }
+        for datagram in outgoing {
+            guard faults?.table.isEmpty == false else {
+                transmit(datagram)
+                continue
+            }
+            switch faults?.table.decide(
+                from: membership.localID, to: datagram.peer, bytes: datagram.bytes.count, at: now)
+            {
+            case .drop: break
+            case .deliver(let delay, let copies):
+                for _ in 0..<copies {
+                    let isHeld = delayed.enqueue(datagram, bytes: datagram.bytes.count, until: now + delay)
+                    if !isHeld { faults?.table.recordOverflow() }
+                }
+            case .pass, nil: transmit(datagram)
+            }
+        }
+        outgoing.removeAll(keepingCapacity: true)
+    }
+
+    private func transmit(_ datagram: Outgoing) {
+        guard let address = addresses[datagram.peer], socket.send(datagram.bytes, to: address) else {
+            return counters.unsent += 1
+        }
+        counters.sent += 1
+    }
+}

@@ -1,0 +1,222 @@
+// The link layer's part in global snapshots, and the encoding of a node's contribution.
+import API
+import Clocks
+import Links
+import Primitives
+import Replication
+import Store
+
+// Not an extension of the node loop, because each function that borrows the loop takes seconds to compile.
+extension LinkLayer {
+    /// Starts a global snapshot. Returns nil if this node already has one in progress, or too many others are
+    /// in progress.
+    func beginSnapshot(without absent: Set<NodeID>, at now: Instant) -> GlobalSnapshotID? {
+        updateSnapshots { $0.begin(without: absent, at: now, into: &$1) }
+    }
+
+    /// Ends a snapshot and returns its result.
+    @discardableResult func endSnapshot(_ id: GlobalSnapshotID, at now: Instant) -> GlobalSnapshotResult? {
+        updateSnapshots { $0.end(id, at: now, into: &$1) }
+    }
+
+    /// Handles a peer's snapshot message.
+    func receive(snapshotMessage bytes: [UInt8], from peer: NodeID, at now: Instant) {
+        updateSnapshots { $0.receive(bytes[...], from: peer, at: now, into: &$1) }
+    }
+
+    /// Records the first or a new process of a peer.
+    func recordProcess(_ process: UInt64, of peer: NodeID) {
+        updateSnapshots { $0.observeProcess(process, of: peer, into: &$1) }
+    }
+
+    /// Called before a received message enters an inbox. It may be the first to announce a snapshot, or may
+    /// have been in flight during one.
+    func recordForSnapshots(_ stamped: StampedMessage, to inbox: String, from peer: NodeID, at now: Instant) {
+        guard !snapshots.isIdle || !stamped.snapshots.isEmpty else { return }
+        let chunk = GlobalSnapshotItem.message(stamped, to: inbox, isInInbox: false).encoded()
+        updateSnapshots {
+            $0.willDeliver(from: peer, after: stamped.snapshots, piece: chunk, at: now, into: &$1)
+        }
+    }
+
+    /// Records this node's state, as of the applied log index `index`.
+    func record(_ id: GlobalSnapshotID, _ state: [[UInt8]]?, at index: LogIndex) {
+        updateSnapshots { $0.record(id, state, at: index.rawValue, into: &$1) }
+    }
+
+    /// Called before a logged message is delivered, because it may be the first to announce a snapshot.
+    func observe(_ letter: GlobalSnapshotStamp, at now: Instant) {
+        updateSnapshots { $0.willDeliver(letter, at: now, into: &$1) }
+    }
+
+    /// Records newly applied logged messages for a local inbox.
+    func recordForSnapshots(_ messages: [LoggedMessage], to inbox: String) {
+        for message in messages {
+            let chunk = GlobalSnapshotItem.logged(
+                message.number, StampedMessage(message, to: inbox), to: inbox
+            ).encoded()
+            updateSnapshots { $0.learn(LoggedContext(message.context).marker, piece: chunk, into: &$1) }
+        }
+    }
+
+    /// Records that this node has applied the log up to `index`.
+    func recordApplied(_ index: LogIndex) {
+        updateSnapshots { $0.advanceLogPosition(index.rawValue, into: &$1) }
+    }
+
+    private func updateSnapshots<Result>(
+        _ body: (inout GlobalSnapshots, inout [GlobalSnapshots.Effect]) -> Result
+    ) -> Result {
+        var effects: [GlobalSnapshots.Effect] = []
+        let result = body(&snapshots, &effects)
+        for effect in effects {
+            switch effect {
+            case .record(let id): unrecorded.append(id)
+            case .send(let peer, let bytes, let expires):
+                enqueueSnapshotMessage(bytes, to: peer, until: expires)
+            case .complete: hasCompletedSnapshot = true
+            }
+        }
+        return result
+    }
+}
+
+extension GlobalSnapshot {
+    /// Assembles a snapshot from the nodes' contributions.
+    init(
+        _ record: GlobalSnapshotResult, _ memberList: MemberList, _ participants: [Participant],
+        at wall: WallTime
+    ) {
+        self.init(id: record.id)
+        // A node that learns of a logged message while recording may report it twice.
+        var numbers: Set<UInt64> = []
+        for part in record.parts {
+            let home = memberList.name(of: part.node)
+            for item in part.pieces.flatMap(GlobalSnapshotItem.all(in:)) {
+                switch item {
+                case .process(let name, let state):
+                    processes.append(Process(name: name, home: home, state: state))
+                case .message(let stamped, let inbox, let isInInbox):
+                    messages.append(Message(to: inbox, isInInbox: isInInbox, item: .init(stamped, at: wall)))
+                case .logged(let number, let stamped, let inbox):
+                    guard numbers.insert(number).inserted else { continue }
+                    let item = NodeStatus.InboxItem(stamped, at: wall, order: number)
+                    messages.append(Message(to: inbox, isInInbox: true, item: item))
+                }
+            }
+        }
+        for (node, reason) in record.missing.sorted(by: { $0.key < $1.key }) {
+            let home = memberList.name(of: node)
+            missing.append(MissingProcess(name: home, home: home, reason: reason))
+            for participant in participants where participant.home == home {
+                missing.append(MissingProcess(name: participant.name, home: home, reason: reason))
+            }
+        }
+        openChannels = record.open.map { (memberList.name(of: $0.from), memberList.name(of: $0.to)) }
+    }
+}
+
+/// One item of a node's contribution to a snapshot. Encoding: the kind, the length-prefixed participant name,
+/// then the length-prefixed state and its clocks, or the length-prefixed message. A logged message is
+/// preceded by its number.
+enum GlobalSnapshotItem {
+    /// The published state of a participant or of the node.
+    case process(String, ParticipantState?)
+    /// A message that is either in its inbox or still in flight.
+    case message(StampedMessage, to: String, isInInbox: Bool)
+    /// A message stored in the replicated state, with its number.
+    case logged(UInt64, StampedMessage, to: String)
+
+    private enum Kind: UInt8 { case stateless = 0, process, waiting, inFlight, logged }
+
+    func encoded() -> [UInt8] {
+        var writer = ByteWriter()
+        switch self {
+        case .process(let name, nil):
+            writer.byte(Kind.stateless.rawValue)
+            writer.string(name)
+        case .process(let name, let state?):
+            writer.byte(Kind.process.rawValue)
+            writer.string(name)
+            writer.sized(state.json)
+            writer.fixed(state.time.milliseconds)
+            state.stamp.encode(into: &writer)
+        case .message(let stamped, let inbox, let isInInbox):
+            writer.byte((isInInbox ? Kind.waiting : .inFlight).rawValue)
+            writer.string(inbox)
+            writer.sized(stamped.encoded())
+        case .logged(let number, let stamped, let inbox):
+            writer.byte(Kind.logged.rawValue)
+            writer.string(inbox)
+            writer.varint(number)
+            writer.sized(stamped.encoded())
+        }
+        return writer.take()
+    }
+
+    /// Decodes the items of a chunk, stopping at the first malformed one.
+    static func all(in chunk: [UInt8]) -> [GlobalSnapshotItem] {
+        var reader = ByteReader(chunk)
+        var items: [GlobalSnapshotItem] = []
+        while !reader.isAtEnd, let item = try? GlobalSnapshotItem(from: &reader) { items.append(item) }
+        return items
+    }
+
+    private init(from reader: inout ByteReader) throws(ByteReaderError) {
+        guard let kind = Kind(rawValue: try reader.byte()) else { throw .malformed }
+        let name = try reader.string()
+        switch kind {
+        case .stateless: self = .process(name, nil)
+        case .process:
+            let json = Array(try reader.sized())
+            let time = WallTime(milliseconds: try reader.fixed())
+            self = .process(name, ParticipantState(json: json, time: time, stamp: try Stamp(from: &reader)))
+        case .waiting, .inFlight:
+            guard let stamped = StampedMessage(Array(try reader.sized())) else { throw .malformed }
+            self = .message(stamped, to: name, isInInbox: kind == .waiting)
+        case .logged:
+            let number = try reader.varint()
+            guard let stamped = StampedMessage(Array(try reader.sized())) else { throw .malformed }
+            self = .logged(number, stamped, to: name)
+        }
+    }
+}
+
+/// Packs items into chunks of about 32 KiB.
+struct GlobalSnapshotChunker {
+    private let maxBytes: Int
+    private var count = 0
+    private var chunks: [[UInt8]] = []
+    private var last: [UInt8] = []
+
+    init(maxBytes: Int) { self.maxBytes = maxBytes }
+
+    /// Whether the size limit is exceeded.
+    var isFull: Bool { count > maxBytes }
+
+    mutating func add(_ item: GlobalSnapshotItem) {
+        guard !isFull else { return }
+        let bytes = item.encoded()
+        count += bytes.count
+        last += bytes
+        guard last.count >= 32 << 10 else { return }
+        chunks.append(last)
+        last = []
+    }
+
+    /// Adds the messages waiting in an inbox.
+    mutating func add(_ inbox: Inbox, _ logged: [LoggedMessage], _ name: String) {
+        for message in inbox.messages where !isFull {
+            add(.message(StampedMessage(message.content, message.stamp), to: name, isInInbox: true))
+        }
+        for message in logged where !isFull {
+            add(.logged(message.number, StampedMessage(message, to: name), to: name))
+        }
+    }
+
+    /// Returns all chunks, or nil if they exceed the size limit.
+    func take() -> [[UInt8]]? {
+        guard !isFull else { return nil }
+        return last.isEmpty ? chunks : chunks + [last]
+    }
+}

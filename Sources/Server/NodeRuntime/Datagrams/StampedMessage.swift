@@ -1,0 +1,161 @@
+// The wire format of messages between inboxes.
+import API
+import Clocks
+import Links
+import Primitives
+import Replication
+import Store
+
+/// A message with its send timestamps. Encoding: the ID; the clocks; as length-prefixed strings the sender,
+/// the recipient (empty for a broadcast), the channel, the trace and the trace state (empty if none); the
+/// snapshots that precede it; the body.
+struct StampedMessage {
+    /// The maximum size of a message that must fit in one fragment, excluding its snapshot IDs.
+    static let maxUnfragmentedBytes =
+        Fragment.maxUnfragmentedBytes - GlobalSnapshotID.maxConcurrent * GlobalSnapshotID.maxEncodedBytes
+
+    var message: InboxMessage
+    var stamp: Stamp
+    /// The snapshots for which the sender had recorded its state.
+    var snapshots: [GlobalSnapshotID] = []
+
+    init(_ message: InboxMessage, _ stamp: Stamp, after snapshots: [GlobalSnapshotID] = []) {
+        self.message = message
+        self.stamp = stamp
+        self.snapshots = snapshots
+    }
+
+    func encoded() -> [UInt8] {
+        var writer = ByteWriter(capacity: message.body.count + 128)
+        writer.fixed(message.id.high)
+        writer.fixed(message.id.low)
+        stamp.encode(into: &writer)
+        writer.string(message.sender)
+        writer.string(message.recipient)
+        writer.string(message.channel)
+        writer.string(message.trace?.traceparent ?? "")
+        writer.string(message.trace?.state ?? "")
+        GlobalSnapshotID.write(snapshots, to: &writer)
+        writer.raw(message.body)
+        return writer.take()
+    }
+
+    /// Encodes the message, omitting the vector clock (the least essential part) if it would exceed
+    /// `maxBytes`.
+    func encoded(within maxBytes: Int) -> [UInt8] {
+        let bytes = encoded()
+        guard bytes.count > maxBytes, stamp.vector != nil else { return bytes }
+        var shorter = self
+        shorter.stamp.vector = nil
+        return shorter.encoded()
+    }
+
+    init?(_ bytes: [UInt8]) {
+        var reader = ByteReader(bytes)
+        do throws(ByteReaderError) {
+            let id = RequestID(high: try reader.fixed(), low: try reader.fixed())
+            stamp = try Stamp(from: &reader)
+            let (sender, recipient, channel) = (try reader.string(), try reader.string(), try reader.string())
+            let (trace, state) = (try reader.string(), try reader.string())
+            snapshots = try GlobalSnapshotID.read(from: &reader)
+            message = InboxMessage(
+                sender: sender, recipient: recipient, channel: channel, id: id, body: Array(reader.rest),
+                trace: TraceContext(traceparent: Array(trace.utf8)[...], state: state))
+        } catch {
+            return nil
+        }
+    }
+}
+
+/// The metadata that a node adds to a logged message for its recipients' home nodes: the send timestamps,
+/// then the global snapshot marker, in binary form. It may be empty.
+struct LoggedContext {
+    var stamp = Stamp()
+    var marker = GlobalSnapshotStamp(node: .zero, process: 0, snapshots: [])
+
+    init(_ stamp: Stamp, _ marker: GlobalSnapshotStamp) { (self.stamp, self.marker) = (stamp, marker) }
+
+    init(_ bytes: [UInt8]) {
+        var reader = ByteReader(bytes)
+        guard let stamp = try? Stamp(from: &reader), let marker = try? GlobalSnapshotStamp(from: &reader)
+        else {
+            return
+        }
+        (self.stamp, self.marker) = (stamp, marker)
+    }
+
+    /// Omits the vector clock if the result would be too long.
+    func encoded() -> [UInt8] {
+        var writer = ByteWriter(capacity: 64)
+        stamp.encode(into: &writer)
+        marker.encode(into: &writer)
+        guard writer.count > Limits.messageContextBytes, stamp.vector != nil else { return writer.take() }
+        var shorter = self
+        shorter.stamp.vector = nil
+        return shorter.encoded()
+    }
+}
+
+extension StampedMessage {
+    /// Converts a logged message for sending to other nodes.
+    init(_ message: LoggedMessage, to inbox: String) {
+        let context = LoggedContext(message.context)
+        let content = InboxMessage(
+            sender: message.sender, recipient: inbox, channel: message.channel, id: message.id,
+            body: message.body)
+        self.init(content, context.stamp, after: context.marker.snapshots)
+    }
+}
+
+extension NodeStatus.InboxItem {
+    /// Creates an item for a message that was received or sent at `time`.
+    init(_ stamped: StampedMessage, at time: WallTime, order: UInt64? = nil) {
+        self.init(
+            id: stamped.message.id.description, from: stamped.message.sender,
+            channel: stamped.message.channel,
+            body: stamped.message.body, time: time, trace: stamped.message.trace, stamp: stamped.stamp,
+            order: order)
+    }
+}
+
+extension Stamp {
+    /// Writes the hybrid time, the Lamport time, and the vector clock's counts by name. Zero or no counts
+    /// mean that a clock is absent.
+    func encode(into writer: inout ByteWriter) {
+        (hybrid ?? HybridTime(WallTime(milliseconds: 0))).encode(into: &writer)
+        writer.varint(lamport ?? 0)
+        let counts = vector?.counts ?? [:]
+        writer.varint(UInt64(counts.count))
+        for (name, count) in counts.sorted(by: { $0.key < $1.key }) {
+            writer.string(name)
+            writer.varint(count)
+        }
+    }
+
+    /// Reads what ``encode(into:)`` wrote.
+    init(from reader: inout ByteReader) throws(ByteReaderError) {
+        let hybrid = try HybridTime(from: &reader)
+        // The time is displayed, and only the years 1970 to 9999 can be formatted.
+        guard 0..<253_402_300_800_000 ~= hybrid.wall.milliseconds else { throw .malformed }
+        let lamport = try reader.varint()
+        self.init(
+            lamport: lamport == 0 ? nil : lamport, hybrid: hybrid.wall.milliseconds == 0 ? nil : hybrid)
+        let count = try reader.count()
+        guard count <= VectorTime.maxProcesses else { throw .malformed }
+        var counts: [String: UInt64] = [:]
+        for _ in 0..<count { counts[try reader.string()] = try reader.varint() }
+        if count > 0 { vector = VectorTime(counts) }
+    }
+}
+
+extension MemberList {
+    /// Returns the timestamps to send to peers. The vector clock keeps only the entries of nodes, not those
+    /// of clients.
+    func peerStamp(_ stamp: Stamp) -> Stamp {
+        var peerStamp = stamp
+        peerStamp.vector = stamp.vector.flatMap { vector in
+            VectorTime(vector.counts.filter { member(named: $0.key) != nil })
+        }
+        return peerStamp
+    }
+}

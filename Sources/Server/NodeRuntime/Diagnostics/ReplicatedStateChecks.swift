@@ -1,0 +1,121 @@
+// Diagnostic checks of the replicated state.
+import API
+import Diagnostics
+import Primitives
+import Store
+
+/// Inspects a bounded part of the replicated state.
+struct ReplicatedStateChecks {
+    typealias ScopedCheck = (need: RequiredPermission, figures: any DiagnosticCheck)
+
+    /// The maximum number of resources of each kind that are inspected.
+    private static let maxResources = 1_000
+    /// The maximum number of changes that are inspected, and their maximum age in milliseconds.
+    private static let maxChanges = 4_096, maxChangeAge: Int64 = 60_000
+
+    let keyspace: Keyspace
+    let time: WallTime
+
+    /// Returns all checks, each with the permission required to see it. `tasks` are the recent task
+    /// transitions, and `growth` returns a queue's growth.
+    func all(
+        _ tasks: [TransitionRecord], growth: (String) -> (count: Int, span: Instant.TimeAmount)?
+    ) -> [ScopedCheck] {
+        locks() + queues(growth) + failures(tasks) + schedules() + keys()
+    }
+
+    private func span(since start: WallTime) -> Instant.TimeAmount {
+        .milliseconds(Int(time.milliseconds - start.milliseconds))
+    }
+
+    private func locks() -> [ScopedCheck] {
+        guard keyspace.coordination.lockCounts(of: .lock).waiters > 0 else { return [] }
+        return keyspace.locks(.lock, limit: Self.maxResources).filter { $0.waiterCount > 0 }.compactMap {
+            lock in
+            guard let holder = keyspace.holders(of: lock.lock, limit: 1).first,
+                let first = keyspace.queue(of: lock.lock, limit: 1).first
+            else { return nil }
+            let stats = LockStats(
+                name: lock.lock.name, holder: holder.owner, held: span(since: holder.since),
+                waiters: lock.waiterCount, waited: span(since: first.since))
+            return (RequiredPermission(.read, .locks, lock.lock.name), stats)
+        }
+    }
+
+    private func queues(_ growth: (String) -> (count: Int, span: Instant.TimeAmount)?) -> [ScopedCheck] {
+        keyspace.queues(limit: Self.maxResources).map { queue in
+            let stats = QueueStats(
+                name: queue.name, count: queue.count, limit: queue.settings.maximumLength,
+                growth: growth(queue.name))
+            return (RequiredPermission(.read, .queues, queue.name), stats)
+        }
+    }
+
+    /// Failed attempts, by task kind.
+    private func failures(_ steps: [TransitionRecord]) -> [ScopedCheck] {
+        let failures: Set = ["retried", "given_up", "timed_out", "worker_gone"]
+        let recent = steps.filter { span(since: $0.time) < TaskStats.window }
+        var kinds: [String: (failed: [TransitionRecord], completed: Int)] = [:]
+        for step in recent where failures.contains(step.cause) || step.cause == "completed" {
+            guard let task = TaskID(step.subject).flatMap({ keyspace.task($0) }) else { continue }
+            if step.cause == "completed" {
+                kinds[task.kind, default: ([], 0)].completed += 1
+            } else {
+                kinds[task.kind, default: ([], 0)].failed.append(step)
+            }
+        }
+        return kinds.compactMap { kind, steps in
+            guard let first = steps.failed.first, let last = steps.failed.last else { return nil }
+            let reason = TaskID(last.subject).flatMap { keyspace.reason(of: $0) } ?? []
+            let stats = TaskStats(
+                kind: kind, failures: steps.failed.count, tasks: Set(steps.failed.map(\.subject)).count,
+                completed: steps.completed, first: first.time, last: last.subject,
+                reason: String(decoding: reason.prefix(200), as: UTF8.self))
+            return (RequiredPermission(.read, .tasks, kind), stats)
+        }
+    }
+
+    private func schedules() -> [ScopedCheck] {
+        keyspace.schedules(limit: Self.maxResources).compactMap { schedule in
+            let permission = RequiredPermission(.read, .schedules, schedule.name)
+            if schedule.next < time, span(since: schedule.next) >= ScheduleStats.threshold {
+                return (permission, ScheduleStats(name: schedule.name, due: schedule.next, task: nil))
+            }
+            guard let last = schedule.last, let task = keyspace.task(last.task), task.state == .ready,
+                task.attempts == 0
+            else { return nil }
+            return (permission, ScheduleStats(name: schedule.name, due: task.due, task: "\(last.task)"))
+        }
+    }
+
+    /// The most frequently written key of the last minute, and the most frequently written key with large
+    /// values.
+    private func keys() -> [ScopedCheck] {
+        guard keyspace.isHistoryComplete,
+            case .success(let descriptors) = keyspace.changeIndices(from: keyspace.compactRevision.next)
+        else { return [] }
+        var keys: [[UInt8]: (writes: Int, bytes: Int)] = [:]
+        var (count, oldest) = (0, time)
+        for index in descriptors.suffix(Self.maxChanges).reversed() {
+            let change = keyspace.change(at: index)
+            guard let changedAt = change.time, time.milliseconds - changedAt.milliseconds < Self.maxChangeAge
+            else {
+                break
+            }
+            (count, oldest) = (count + 1, changedAt)
+            let known = keys[change.key] ?? (0, 0)
+            keys[change.key] = (known.writes + 1, max(known.bytes, change.row.valueCount))
+        }
+        let busiest = keys.max { $0.value.writes < $1.value.writes }
+        let large = keys.filter { $0.value.bytes >= KeyStats.largeValueBytes }.max {
+            $0.value.writes < $1.value.writes
+        }
+        let chosen = [busiest, large?.key == busiest?.key ? nil : large].compactMap { $0 }
+        return chosen.map { key, use in
+            let stats = KeyStats(
+                key: String(decoding: key, as: UTF8.self), writes: use.writes, total: count, bytes: use.bytes,
+                span: span(since: oldest))
+            return (RequiredPermission(.read, .kv, .name(key)), stats)
+        }
+    }
+}

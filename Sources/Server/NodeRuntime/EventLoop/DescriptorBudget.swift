@@ -1,0 +1,58 @@
+// Divides the process's file descriptors, so that idle clients cannot lock out peers or leave none for the
+// log.
+import API
+import HTTP
+import HTTPServer
+import Platform
+import Primitives
+import TLS
+
+/// The number of descriptors reserved for each purpose.
+struct DescriptorBudget: Equatable {
+    /// Inbound peer connections, in addition to those of clients.
+    static let peerConnections = 128
+    /// Files and outbound peer connections.
+    static let internalUse = 96
+    /// The minimum number of client connections, however low the descriptor limit is.
+    static let minClientConnections = 16
+
+    /// The maximum number of client connections.
+    let clientConnections: Int
+
+    /// Allows as many of the wanted `clients` as fit in `descriptors`.
+    init(clients: Int, descriptors: Int) {
+        clientConnections = min(
+            clients, max(Self.minClientConnections, descriptors - Self.peerConnections - Self.internalUse))
+    }
+
+    /// Returns the number of descriptors needed for this many clients.
+    static func descriptors(for clients: Int) -> Int { clients + peerConnections + internalUse }
+}
+
+/// Starts listening, with as many client connections as the descriptor limit allows and a reserve for peers.
+func makeServer(
+    _ configuration: NodeConfiguration, _ limits: HTTP.Limits, _ admission: ConnectionAdmission,
+    _ handshakes: HandshakeWorker?,
+    _ report: (NodeLogEvent) -> Void
+) throws(ListenError) -> HTTPServer {
+    let wanted = configuration.httpMaxConnections
+    let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors
+    let descriptors = ProcessLimits.raiseDescriptorLimit(
+        DescriptorBudget.descriptors(for: wanted) + handshakeDescriptors)
+    // There is at most one handshake per connection.
+    let budget = DescriptorBudget(
+        clients: wanted, descriptors: max(descriptors - handshakeDescriptors, descriptors / 2))
+    if budget.clientConnections < wanted {
+        report(
+            .warning(
+                "at most \(budget.clientConnections) clients can connect, not \(wanted): the process is "
+                    + "limited to \(descriptors) open files (ulimit -Hn)"))
+    }
+    return try HTTPServer(
+        listeningOn: configuration.listen, limits: limits, maxConnections: budget.clientConnections,
+        reserve: .init(slots: DescriptorBudget.peerConnections) {
+            if isPlanted(.peersHaveNoPlaces) { return false }
+            return $0.path.starts(with: "/peer/".utf8)
+        },
+        name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
+}

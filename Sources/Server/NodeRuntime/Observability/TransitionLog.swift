@@ -1,0 +1,127 @@
+// The state transitions of this node's algorithms.
+import API
+import Clocks
+import Primitives
+import Store
+
+/// The most recent transitions of each algorithm.
+///
+/// Only the node loop uses it. Each algorithm has its own buffer, so that many lock transitions cannot
+/// displace the last leader election.
+final class TransitionLog {
+    /// The maximum number of records per algorithm.
+    static let capacity = 1_000
+
+    /// A transition, before the log adds its ID and timestamps.
+    struct Step {
+        var algorithm: String
+        var subject: String
+        var from, to, cause, reason: String
+        var details: [(name: String, value: TransitionRecord.Detail)] = []
+        /// The permission required to read its subject.
+        var requiredPermission = RequiredPermission(.read, .cluster)
+
+        /// Creates a transition from the typed states and cause in the algorithm's specification.
+        init<Cause: SpecifiedCause>(
+            _ algorithm: AlgorithmSpecification, of subject: String, from: Cause.State, to: Cause.State,
+            _ cause: Cause, reason: String? = nil
+        ) {
+            (self.algorithm, self.subject) = (algorithm.name, subject)
+            (self.from, self.to, self.cause) = (from.name, to.name, cause.name)
+            self.reason = reason ?? cause.condition
+        }
+
+        /// Returns the transition with an algorithm-specific detail added.
+        consuming func with(_ name: String, _ value: TransitionRecord.Detail) -> Step {
+            details.append((name, value))
+            return self
+        }
+    }
+
+    /// The records of one algorithm, the oldest at `head` when the ring is full.
+    private struct Ring {
+        var records: [TransitionRecord] = []
+        var head = 0
+        var dropped: UInt64 = 0
+
+        subscript(position: Int) -> TransitionRecord { records[(head + position) % records.count] }
+
+        mutating func append(_ record: TransitionRecord) {
+            guard records.count == TransitionLog.capacity else { return records.append(record) }
+            dropped = records[head].id.number
+            records[head] = record
+            head = (head + 1) % records.count
+        }
+
+        /// Returns the number of records whose sequence number is at most `number`.
+        func count(upTo number: UInt64) -> Int {
+            var (low, high) = (0, records.count)
+            while low < high {
+                let middle = (low + high) / 2
+                if self[middle].id.number <= number { low = middle + 1 } else { high = middle }
+            }
+            return low
+        }
+    }
+
+    /// Differs for each process of the node.
+    let process: UInt64
+    /// The total number of records ever appended.
+    private(set) var placed: UInt64 = 0
+    private var rings: [String: Ring] = [:]
+
+    init(process: UInt64) { self.process = process }
+
+    /// Records a transition.
+    func add(_ step: Step, time: WallTime, hybrid: HybridTime) {
+        placed += 1
+        var record = TransitionRecord(
+            id: TransitionID(process: process, number: placed), algorithm: step.algorithm,
+            subject: step.subject, from: step.from, to: step.to, cause: step.cause, reason: step.reason,
+            details: step.details, time: time, hybrid: hybrid)
+        record.requiredPermission = step.requiredPermission
+        rings[step.algorithm, default: Ring()].append(record)
+    }
+
+    /// Returns the position at which a stream resumes after `id`, and whether this process knows `id`.
+    func position(after id: TransitionID?) -> (place: UInt64, isKnown: Bool) {
+        guard let id else { return (0, true) }
+        return id.process == process && id.number <= placed ? (id.number, true) : (0, false)
+    }
+
+    /// Returns the sequence number of an algorithm's last transition; 0 if it has none.
+    func last(of algorithm: AlgorithmSpecification) -> UInt64 {
+        newest(1, of: algorithm).last?.id.number ?? 0
+    }
+
+    /// Returns an algorithm's newest records, oldest first.
+    func newest(_ count: Int, of algorithm: AlgorithmSpecification) -> [TransitionRecord] {
+        guard let ring = rings[algorithm.name] else { return [] }
+        return (max(0, ring.records.count - count)..<ring.records.count).map { ring[$0] }
+    }
+
+    func dropped(_ query: TransitionQuery) -> UInt64 {
+        rings.reduce(0) { query.includes($1.key) ? max($0, $1.value.dropped) : $0 }
+    }
+
+    /// Returns the first `limit` matching records after a position that the reader may see, in order.
+    func records(
+        _ query: TransitionQuery, after position: UInt64, limit: Int, readBy reader: Authorizer? = nil
+    ) -> (records: [TransitionRecord], isCut: Bool) {
+        var found: [TransitionRecord] = []
+        for (algorithm, ring) in rings where query.includes(algorithm) {
+            var matched = 0
+            // Collect one extra record to detect whether there are more.
+            for index in ring.count(upTo: position)..<ring.records.count where matched <= limit {
+                let record = ring[index]
+                guard query.subject == nil || query.subject == record.subject else { continue }
+                guard reader?.allowsHistory(record.requiredPermission) ?? true else { continue }
+                found.append(record)
+                matched += 1
+            }
+        }
+        found.sort { $0.id.number < $1.id.number }
+        let isCut = found.count > limit
+        return (Array(found.prefix(limit)), isCut)
+    }
+}

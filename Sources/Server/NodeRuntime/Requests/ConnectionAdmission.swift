@@ -1,0 +1,172 @@
+import API
+import HTTP
+import HTTPServer
+import Platform
+import Primitives
+import Synchronization
+import TLS
+
+/// Admits requests based on transport credentials: TLS, a client certificate, or the cluster key.
+/// Authorization is checked elsewhere.
+final class ConnectionAdmission: Sendable {
+    let keyring: PeerKeyring
+    private let api: HTTPAPI
+    private let usesTLS: Bool
+    /// Whether clients must present certificates while authentication is off.
+    let requiresClientCertificate: Bool
+    /// Whether nodes are identified by their certificates.
+    private let identifiesPeers: Bool
+    private let hasKeys: Bool
+    /// Whether every client must authenticate as a user, with a token, a password or a certificate.
+    private let isAuthEnabled = Atomic<Bool>(false)
+    /// Whether all members prove the cluster key. Earlier releases don't.
+    private let requiresKeyProof = Atomic<Bool>(true)
+    private let allowsInsecure, isExposed: Bool
+    /// The requests rejected before their bodies were read that have not been collected yet.
+    private let rejections = Mutex<[Rejection]>([])
+    /// Whether there are rejections to collect.
+    var hasRejections: Bool { mayHaveRejections.load(ordering: .relaxed) }
+    private let mayHaveRejections = Atomic<Bool>(false)
+
+    /// A request that was rejected before its body was read.
+    struct Rejection { let request: AuditedRequest, connectionInfo: ConnectionInfo, problem: ProblemCode }
+    private let listen: String
+
+    init(_ configuration: NodeConfiguration, _ keyring: PeerKeyring) {
+        self.keyring = keyring
+        api = HTTPAPI(
+            settings: HTTPAPI.Settings(
+                nodeName: configuration.name, advertisedURL: "", clusterName: configuration.clusterName,
+                version: parleyVersion))
+        usesTLS = configuration.tls != nil
+        requiresClientCertificate = configuration.tls?.clientAuthorities != nil
+        identifiesPeers = configuration.tls?.identifiesPeers == true
+        allowsInsecure = configuration.allowsInsecure
+        listen = configuration.listen
+        let host = SocketAddress.split(listen)?.host ?? ""
+        isExposed = !host.hasPrefix("127.") && host != "localhost" && host != "::1"
+        hasKeys = !configuration.clusterKeys.isEmpty
+    }
+
+    /// Sets whether peers must prove the cluster key, which releases of level 1 can't.
+    func requireKey(_ isRequired: Bool) { requiresKeyProof.store(isRequired, ordering: .relaxed) }
+
+    /// Sets whether user authentication is enabled.
+    func setAuthentication(enabled isEnabled: Bool) { isAuthEnabled.store(isEnabled, ordering: .relaxed) }
+
+    /// The HTTP server's check, which rejects a request before its body is read.
+    var admit: HTTPServer.Admission {
+        { [self] request, connectionInfo in
+            guard let rejection = rejection(of: request, from: connectionInfo) else { return nil }
+            if let problem = rejection.problem {
+                let request = AuditedRequest(request)
+                rejections.withLock {
+                    $0.append(Rejection(request: request, connectionInfo: connectionInfo, problem: problem))
+                }
+                mayHaveRejections.store(true, ordering: .relaxed)
+            }
+            return rejection
+        }
+    }
+
+    /// Removes and returns the recorded rejections.
+    func takeRejections() -> [Rejection] {
+        mayHaveRejections.store(false, ordering: .relaxed)
+        return rejections.withLock { rejections in
+            defer { rejections = [] }
+            return rejections
+        }
+    }
+
+    /// Returns the error response for a request that is not admitted, or nil if it is.
+    func rejection(of request: Request, from connectionInfo: ConnectionInfo) -> Response? {
+        guard let code = rejectionCode(of: request, from: connectionInfo) else {
+            return nil
+        }
+        return api.problem(code, context: ResponseContext(revision: .zero))
+    }
+
+    private func rejectionCode(of request: Request, from connectionInfo: ConnectionInfo) -> ProblemCode? {
+        let isPeerRequest = request.path.starts(with: "/peer/".utf8)
+        if usesTLS, !allowsInsecure, !connectionInfo.isEncrypted {
+            return isProbe(request) ? nil : .encryptionNeeded
+        }
+        if isPeerRequest {
+            return admitsPeer(request, from: connectionInfo) || admitsRestoredPeer(request)
+                ? nil : .unprovenPeer
+        }
+        guard requiresClientCertificate, !allowsInsecure, connectionInfo.certificate == nil, !isProbe(request)
+        else { return nil }
+        return isAuthEnabled.load(ordering: .relaxed) ? nil : .certificateNeeded
+    }
+
+    private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        if isProvenPeer(request, from: connectionInfo) { return true }
+        // Releases that send no proof do not support TLS either.
+        if hasKeys || identifiesPeers, !allowsInsecure {
+            return !usesTLS && !requiresKeyProof.load(ordering: .relaxed)
+        }
+        guard keyring.isEnforced else { return true }
+        // The first route reveals nothing to its caller, and the second checks the token itself.
+        return request.path.elementsEqual(PeerKeyring.path.utf8)
+            || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
+    }
+
+    /// The operator's credentials outlast a restore and can be revoked, so the proof is no substitute for
+    /// them.
+    private func admitsRestoredPeer(_ request: Request) -> Bool {
+        (allowsInsecure || !hasKeys && !identifiesPeers)
+            && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
+            && keyring.showsRestoreProof(request)
+    }
+
+    /// Whether a peer request was admitted by its ``RestoreProof`` alone, which only permits the comparison
+    /// of histories.
+    func hasOnlyRestoreProof(_ request: Request, from connectionInfo: @autoclosure () -> ConnectionInfo)
+        -> Bool
+    {
+        request.field("parley-peer-restore") != nil && !admitsPeer(request, from: connectionInfo())
+    }
+
+    /// Whether a request has the credentials of a node, or the cluster has none to check.
+    func isProvenPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        // Checked first, because it also detects a secret that differs.
+        let hasSecret = keyring.checkSecret(of: request)
+        if connectionInfo.certificate?.isNode == true || hasKeys && keyring.presentsKey(request) {
+            return true
+        }
+        // The operator's credentials can be revoked, so the generated secret is no substitute for them.
+        guard hasKeys || identifiesPeers else { return hasSecret || !keyring.isEnforced }
+        return allowsInsecure && hasSecret
+    }
+
+    /// Whether this is a health probe. Orchestrators send those without certificates.
+    private func isProbe(_ request: Request) -> Bool {
+        ["/livez", "/readyz", "/startupz"].contains { request.path.starts(with: $0.utf8) }
+    }
+
+    /// Security warnings for a node that is reachable from other machines.
+    var securityWarnings: [String] {
+        guard isExposed else { return [] }
+        let requiresUsers = isAuthEnabled.load(ordering: .relaxed)
+        var securityWarnings: [String] = []
+        if allowsInsecure {
+            securityWarnings.append(
+                """
+                --allow-insecure: plain-text requests and clients without a certificate or key are served as \
+                well
+                """
+            )
+        }
+        if !usesTLS { securityWarnings.append("requests are not encrypted: see `parley certs --help`") }
+        if !requiresClientCertificate, !requiresUsers {
+            securityWarnings.append(
+                "any client that reaches \(listen) can read and change everything: see /help/security")
+        } else if !identifiesPeers, !hasKeys, !keyring.isRequired {
+            securityWarnings.append(
+                "any client that reaches \(listen) can act as a node until the cluster is at format "
+                    + "level 3: --cluster-key-file prevents that")
+        }
+        return securityWarnings
+    }
+}

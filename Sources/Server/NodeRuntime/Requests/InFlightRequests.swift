@@ -1,0 +1,81 @@
+// Information about the client requests in flight, for metrics and the audit log.
+import API
+import HTTP
+import HTTPServer
+import Primitives
+import Store
+
+/// A parsed request that has no response yet.
+final class InFlightRequest {
+    var audited: AuditedRequest
+    let connectionInfo: ConnectionInfo
+    let startedAt: Instant
+    /// The claimed or authenticated sender, if known.
+    var principal: Principal?
+    /// The request ID of a write.
+    var id: RequestID?
+    /// Whether its response has started or its client has disconnected.
+    fileprivate(set) var hasEnded = false
+    fileprivate var generation: UInt32 = 0
+    /// The request without its body, kept while authentication is off, so that its credentials can be checked
+    /// once it is enabled.
+    private(set) var head: Request?
+    /// The additional permissions that the response then requires, because it started without a filter.
+    var unfilteredPermissions: [RequiredPermission] = []
+
+    init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {
+        (self.audited, self.connectionInfo, self.startedAt) = (audited, connectionInfo, startedAt)
+    }
+
+    func keepHead(of request: Request) {
+        head = request
+        head?.body = []
+    }
+}
+
+/// The request in flight on each connection. An array by slot, because it is accessed twice for every
+/// request.
+final class InFlightRequests {
+    private var bySlot: [InFlightRequest?] = []
+
+    /// The request in flight on a connection.
+    subscript(handle: RequestHandle) -> InFlightRequest? {
+        last(on: handle).flatMap { $0.hasEnded ? nil : $0 }
+    }
+
+    /// The request with this handle, even if its response has begun: that may be a stream that goes on.
+    func last(on handle: RequestHandle) -> InFlightRequest? {
+        let slot = Int(handle.slot)
+        guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
+            return nil
+        }
+        return request
+    }
+
+    func begin(_ request: InFlightRequest, on handle: RequestHandle) {
+        let slot = Int(handle.slot)
+        while bySlot.count <= slot { bySlot.append(nil) }
+        request.generation = handle.generation
+        bySlot[slot] = request
+    }
+
+    /// The last request of each slot, with its connection, which may be closed by now.
+    var all: [(RequestHandle, InFlightRequest)] {
+        bySlot.enumerated().compactMap { slot, request in
+            request.map { (RequestHandle(slot: UInt32(slot), generation: $0.generation), $0) }
+        }
+    }
+
+    /// Records a request's sender.
+    func record(_ principal: Principal, on handle: RequestHandle) { last(on: handle)?.principal = principal }
+
+    /// Records a write's request ID.
+    func record(_ id: RequestID, on handle: RequestHandle) { last(on: handle)?.id = id }
+
+    /// Ends and returns a connection's request, when its response starts or its client disconnects.
+    func end(_ handle: RequestHandle) -> InFlightRequest? {
+        let request = self[handle]
+        request?.hasEnded = true
+        return request
+    }
+}

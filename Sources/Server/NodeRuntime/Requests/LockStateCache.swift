@@ -1,0 +1,68 @@
+// Streams of the state of a lock or an election. Intermediate states may be skipped, but the latest is always
+// sent.
+import API
+import NodeCore
+import Primitives
+import Replication
+import Store
+import WatchProtocol
+
+/// Caches the encoded states of locks and elections, so that each is encoded once per turn for all streams
+/// with the same view.
+///
+/// Only the node loop uses it.
+final class LockStateCache {
+    private var lines: [LockView: [UInt8]] = [:]
+    /// The number of states encoded, and the number sent to streams.
+    private(set) var encodedCount: UInt64 = 0, sentCount: UInt64 = 0
+
+    /// Clears the cache, whose states may be out of date.
+    func beginTurn() { lines.removeAll(keepingCapacity: true) }
+
+    func line(of view: LockView, _ write: () -> [UInt8]) -> [UInt8] {
+        if let line = lines[view] { return line }
+        let line = write()
+        encodedCount += 1
+        lines[view] = line
+        return line
+    }
+
+    func recordSent() { sentCount += 1 }
+}
+
+/// Streams the state of a lock or an election.
+final class LockStateSource: StreamSource {
+    let topic: StreamTopic
+    private let view: LockView
+    private let states: LockStateCache
+    private let core: ReplicaCore
+    private let staleness: StalenessPolicy
+    private let api: HTTPAPI
+    private var lastLine: [UInt8] = []
+
+    init(
+        _ view: LockView, states: LockStateCache, core: ReplicaCore, staleness: StalenessPolicy, api: HTTPAPI
+    ) {
+        (self.view, self.states, self.core) = (view, states, core)
+        (self.staleness, self.api) = (staleness, api)
+        topic = .lock(view.lock.row)
+    }
+
+    func next(limit: Int) -> StreamChunk {
+        let line = states.line(of: view) { api.line(of: view, in: core.node.replica.keyspace) }
+        guard line != lastLine else { return StreamChunk() }
+        lastLine = line
+        states.recordSent()
+        return StreamChunk(lines: line, count: 1)
+    }
+
+    func heartbeat() -> [UInt8] {
+        api.lockBookmark(core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
+    }
+
+    func trailer(isStopping: Bool) -> [UInt8] {
+        guard isStopping else { return heartbeat() }
+        return api.lockShutdownLine(
+            core.node.replica.keyspace.revision, at: staleness.bookmarkTime, view.format)
+    }
+}

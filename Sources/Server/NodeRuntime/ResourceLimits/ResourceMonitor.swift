@@ -1,0 +1,102 @@
+import Platform
+import Primitives
+
+/// Tracks the memory and disk space of this node and its peers.
+struct ResourceMonitor {
+    /// The time between checks.
+    static let checkInterval = Instant.TimeAmount.milliseconds(100)
+    /// How long a peer's report stays valid.
+    static let reportTTL = Instant.TimeAmount.seconds(2)
+
+    let budget: MemoryBudget
+    /// The memory in use at the last check.
+    var used = 0
+    var nextCheck = Instant.zero
+    /// The earliest time for an early check; `.never` while the write allowance is large.
+    var earlyCheck = Instant.never
+    /// This node's own memory and disk pressure.
+    var memoryPressure: ResourcePressure?
+    var diskPressure: ResourcePressure?
+    /// Why the cluster rejects writes that add data, as far as this node knows.
+    var clusterPressure: ResourcePressure?
+    /// The resource pressure that peers have reported, and when each report expires.
+    private var peerReports: [NodeID: (shortage: ResourcePressure, until: Instant)] = [:]
+
+    /// The largest size of the state since memory was last trimmed.
+    var peakStateSinceTrim = 0
+    var nextTrim = Instant.zero
+    /// The lowest memory usage outside the state since memory was last trimmed.
+    var minOverheadSinceTrim = 0
+    /// The memory in use when the current checkpoint started.
+    var usedAtFreeze = 0
+    /// The largest size that the state has ever had.
+    var peakState = 0
+    /// Derives the budget of the replicated caches.
+    var planner: CacheBudgetPlanner
+    /// The size of the state being checkpointed; nil if no checkpoint is in progress.
+    var frozenState: Int?
+    /// Whether another checkpoint should follow the one that is being aborted.
+    var wantsCheckpoint = false
+    /// The earliest time of the next low-memory warning.
+    var nextWarning = Instant.zero
+    /// Whether the rejection of writes has been logged.
+    var hasLoggedFull = false
+    /// The earliest time of the next history compaction.
+    var nextCompaction = Instant.zero
+
+    init(budget: MemoryBudget) {
+        self.budget = budget
+        planner = CacheBudgetPlanner(ownLimit: budget.limit)
+
+    }
+
+    /// Records the resource pressure, if any, in the query string of a peer's request.
+    mutating func recordReport(_ query: [UInt8], from node: NodeID, at now: Instant) {
+        guard !query.isEmpty || !peerReports.isEmpty else { return }
+        peerReports[node] = ResourcePressure(query: query).map { ($0, now + Self.reportTTL) }
+    }
+
+    mutating func expireReports(at now: Instant) {
+        if !peerReports.isEmpty { peerReports = peerReports.filter { $0.value.until > now } }
+    }
+
+    /// Returns the bytes of writes that this node has memory for until the next check.
+    ///
+    /// Deleting scattered keys leaves holes that the kernel does not get back but that new writes fill. So a
+    /// state that has shrunk may grow again, as long as the memory in use rises only a little.
+    func localAllowance(state: Int) -> Int {
+        let holes = frozenState == nil ? max(0, peakState - state) : 0
+        return budget.writeAllowance(using: used - min(holes, (budget.critical - budget.full) / 2))
+    }
+
+    /// Returns the bytes of writes that the member with the smallest limit can accept until the next check.
+    /// That member reports memory pressure itself, but a burst could exceed its limit before the report
+    /// arrives.
+    func clusterAllowance(state: Int, smallestLimit: Int) -> Int {
+        guard (1..<budget.limit).contains(smallestLimit) else { return .max }
+        return max(MemoryBudget(limit: smallestLimit).critical - state, smallestLimit / 16) / 2
+    }
+
+    /// The bytes of writes that finish work for which this node, and every peer under memory pressure, still
+    /// has memory.
+    var memoryReserve: Int {
+        peerReports.values.map(\.shortage).filter {
+            $0.kind == .memory && $0.threshold > 0 && $0.current >= 0
+        }
+        .map { MemoryBudget(limit: $0.threshold).reserve(using: $0.current) }
+        .reduce(budget.reserve(using: used), min)
+    }
+
+    /// Returns the reason, if any, why the whole cluster should reject writes that add data.
+    ///
+    /// Every node's memory counts, because all hold the same state, and a node that is killed would restart
+    /// with a store too large for it. For disks a majority is enough. Followers adopt the leader's decision.
+    func findClusterPressure(leader: NodeID?, localID: NodeID, members: Int) -> ResourcePressure? {
+        if let memoryPressure { return memoryPressure }
+        if let leader, leader != localID { return peerReports[leader]?.shortage }
+        let others = peerReports.sorted { $0.key < $1.key }.map(\.value.shortage)
+        if let peerMemory = others.first(where: { $0.kind == .memory }) { return peerMemory }
+        let disks = [diskPressure].compactMap { $0 } + others.filter { $0.kind == .disk }
+        return disks.count * 2 >= members ? disks.first : nil
+    }
+}

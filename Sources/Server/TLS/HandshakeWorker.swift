@@ -1,0 +1,281 @@
+import Glibc
+public import Platform
+import Primitives
+import Synchronization
+
+/// Performs the TLS handshakes of new connections on a low-priority thread. A handshake takes up to a
+/// millisecond of CPU time, which must not delay other work.
+public final class HandshakeWorker: Sendable {
+    /// A finished handshake.
+    public struct Completion: Sendable {
+        /// The owner's identifier for the connection.
+        public let connection: UInt64
+        /// The client's identity, if it presented a certificate.
+        public let certificate: ClientCertificate?
+        fileprivate let sessionBox: SessionBox?
+
+        /// Takes the TLS session. Returns nil if the handshake failed or the session was already taken.
+        public func takeSession() -> TLSSession? { sessionBox?.take() }
+    }
+
+    /// The maximum number of handshakes queued for the thread. Further connections are rejected.
+    static let maxQueued = 512
+    /// The maximum number of handshakes waiting for their clients. Beyond it the oldest is aborted, so that
+    /// stalled clients can't lock out others.
+    static let maxInProgress = 1_024
+    /// The maximum number of descriptors that handshakes use in addition to those of their connections.
+    public static let descriptors = 2 * maxQueued + maxInProgress
+
+    /// The mailbox that receives the finished handshakes.
+    public let finished: Mailbox<Completion>
+
+    private let inbox: Mailbox<HandshakeRequest>
+    private let isStopping: Flag
+    private let hasWithdrawals = Flag()
+    private let thread: Mutex<OwnedThread?>
+
+    /// Starts the thread, which calls `log` with the reasons of failures, at a limited rate.
+    public init(_ secrets: TLSCredentials, log: @escaping @Sendable (String) -> Void = { _ in })
+        throws(SystemError)
+    {
+        inbox = try Mailbox(capacity: Self.maxQueued)
+        // Large enough for all handshakes in progress, even if the owner is slow to drain it.
+        finished = try Mailbox(capacity: 8 * Self.maxQueued)
+        isStopping = Flag()
+        let loop = try HandshakeLoop(secrets, inbox, finished, isStopping, hasWithdrawals, FailureLog(log))
+        thread = Mutex(try startThread(named: "handshakes", owning: loop) { $0.run() })
+    }
+
+    /// Starts a handshake. The owner keeps the socket, but must not use it until the result arrives in
+    /// ``finished``. Shutting the socket down aborts the handshake. Returns false if the queue is full.
+    public func begin(on socket: borrowing Descriptor, connection: UInt64) -> Bool {
+        let number = socket.number
+        // Duplicate the descriptor, so that the owner can close its own at any time.
+        let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
+        guard copy >= 0 else { return false }
+        guard inbox.post(HandshakeRequest(connection: connection, socket: number, copy: copy)) else {
+            close(copy)
+            return false
+        }
+        return true
+    }
+
+    /// Returns whether certificates of open connections have become invalid since the last call. That also
+    /// signals the ``finished`` mailbox.
+    public func takeWithdrawals() -> Bool {
+        hasWithdrawals.value.exchange(false, ordering: .acquiringAndReleasing)
+    }
+
+    /// Stops the thread and waits for it to exit.
+    public func stop() {
+        isStopping.value.store(true, ordering: .releasing)
+        inbox.wakeup.signal()
+        thread.withLock { $0.take() }?.join()
+    }
+
+    deinit { stop() }
+}
+
+/// A connection that is queued for the handshake thread.
+private struct HandshakeRequest: Sendable {
+    let connection: UInt64
+    let socket, copy: Int32
+}
+
+/// Transfers a TLS session between threads.
+private final class SessionBox: Sendable {
+    private let content: Mutex<TLSSession?>
+
+    init(_ session: consuming TLSSession) { content = Mutex(session) }
+
+    func take() -> TLSSession? { content.withLock { $0.take() } }
+}
+
+private final class Flag: Sendable {
+    let value = Atomic<Bool>(false)
+}
+
+private final class ActiveHandshake {
+    let request: HandshakeRequest
+    let socket: Descriptor
+    /// Read at the start, because a connection that was reset has no address.
+    let host: String
+    var session: TLSSession?
+
+    init(_ request: HandshakeRequest, _ session: consuming TLSSession?) {
+        self.request = request
+        let socket = Descriptor(owning: request.copy)
+        host = SocketAddress(connectedTo: socket)?.host ?? "a client"
+        self.socket = socket
+        self.session = session
+    }
+}
+
+private struct HandshakeLoop: ~Copyable {
+    private static let wakeupToken = UInt64.max
+    /// The number of handshakes started before those in progress are served again.
+    private static let startBatchSize = 8
+
+    /// More handshake steps per second than this count as a flood.
+    private static let floodThreshold = 200
+
+    let secrets: TLSCredentials
+    let inbox: Mailbox<HandshakeRequest>
+    let finished: Mailbox<HandshakeWorker.Completion>
+    let isStopping, hasWithdrawals: Flag
+    private var failures: FailureLog
+    private var open = OpenCertificates()
+    private var poller: Poller
+    private var waiting: [HandshakeRequest] = []
+    private var inProgress: [UInt64: ActiveHandshake] = [:]
+    private var lastToken: UInt64 = 0
+    private var second = (end: Instant.zero, steps: 0)
+
+    init(
+        _ secrets: TLSCredentials, _ inbox: Mailbox<HandshakeRequest>,
+        _ finished: Mailbox<HandshakeWorker.Completion>,
+        _ isStopping: Flag, _ hasWithdrawals: Flag, _ failures: FailureLog
+    ) throws(SystemError) {
+        let poller = try Poller(batch: 64)
+        try poller.add(inbox.wakeup.descriptor, token: Self.wakeupToken, for: .read)
+        (self.secrets, self.inbox, self.finished) = (secrets, inbox, finished)
+        (self.isStopping, self.hasWithdrawals, self.failures) = (isStopping, hasWithdrawals, failures)
+        self.poller = poller
+    }
+
+    consuming func run() {
+        try? CurrentThread.lowerPriority(to: 5)
+        var ready: [Poller.Ready] = []
+        var request: [HandshakeRequest] = []
+        while !isStopping.value.load(ordering: .acquiring) {
+            poller.wait(until: waiting.isEmpty ? open.deadline : .zero, into: &ready)
+            for event in ready {
+                if event.token == Self.wakeupToken {
+                    inbox.drain(into: &request)
+                    for new in request {
+                        if waiting.count < HandshakeWorker.maxQueued {
+                            waiting.append(new)
+                        } else {
+                            reject(new)
+                        }
+                    }
+                    request.removeAll(keepingCapacity: true)
+                } else {
+                    advance(event.token)
+                }
+            }
+            startWaiting()
+            checkOpenCertificates()
+        }
+        inbox.drain(into: &request)
+        for request in waiting + request { close(request.copy) }
+    }
+
+    private mutating func checkOpenCertificates() {
+        let now = Clock.now()
+        guard open.deadline <= now else { return }
+        let reasons = open.check(against: secrets.context.policy, at: now)
+        guard !reasons.isEmpty else { return }
+        hasWithdrawals.value.store(true, ordering: .releasing)
+        finished.wakeup.signal()
+        for reason in reasons {
+            failures.log("closing the TLS connections of \(reason)", at: now)
+        }
+    }
+
+    private mutating func startWaiting() {
+        let count = min(waiting.count, Self.startBatchSize)
+        guard count > 0 else { return }
+        let next = Array(waiting.prefix(count))
+        waiting.removeFirst(count)
+        for request in next { start(request) }
+    }
+
+    private mutating func start(_ request: HandshakeRequest) {
+        guard let session = secrets.makeSession() else { return reject(request) }
+        if inProgress.count == HandshakeWorker.maxInProgress, let oldest = inProgress.keys.min() {
+            finish(oldest, nil)
+        }
+        session.use(request.copy)
+        lastToken += 1
+        inProgress[lastToken] = ActiveHandshake(request, session)
+        do throws(SystemError) {
+            try poller.add(number: request.copy, token: lastToken, for: .read)
+            advance(lastToken)
+        } catch {
+            finish(lastToken, nil)
+        }
+    }
+
+    /// Yields the CPU during a flood. With a low priority alone, this thread would still finish its time
+    /// slice of several milliseconds.
+    private mutating func yieldDuringFlood() {
+        let now = Clock.now()
+        if now >= second.end { second = (now + .seconds(1), 0) }
+        second.steps += 1
+        if second.steps > Self.floodThreshold { sched_yield() }
+    }
+
+    private mutating func advance(_ token: UInt64) {
+        yieldDuringFlood()
+        guard let handshake = inProgress[token], let session = handshake.session.take() else { return }
+        switch session.continueHandshake() {
+        case .done:
+            session.use(handshake.request.socket)
+            let certificate = identify(session, from: handshake.host)
+            finish(token, certificate, SessionBox(session))
+        case .failed(let reason):
+            if let reason {
+                failures.log("TLS handshake from \(handshake.host) failed: \(reason)", at: Clock.now())
+            }
+            finish(token, nil)
+        case .wantsRead: wait(token, for: .read, handshake, session)
+        case .wantsWrite: wait(token, for: .write, handshake, session)
+        }
+    }
+
+    private mutating func identify(_ session: borrowing TLSSession, from host: String) -> ClientCertificate? {
+        guard let (leaf, identity) = session.register(in: &open) else { return nil }
+        if identity == nil, secrets.files.identifiesPeers, !secrets.files.hasClusterKey {
+            failures.log(
+                "the TLS certificate from \(host) (\(leaf.displayName)) identifies neither a node nor a "
+                    + "user: see --tls-peer-name, --tls-ca and --tls-client-ca", at: Clock.now())
+        }
+        return identity
+    }
+
+    private mutating func wait(
+        _ token: UInt64, for interest: Poller.Interest, _ handshake: ActiveHandshake,
+        _ session: consuming TLSSession
+    ) {
+        handshake.session = consume session
+        do throws(SystemError) {
+            try poller.change(handshake.socket, token: token, to: interest)
+        } catch {
+            finish(token, nil)
+        }
+    }
+
+    private mutating func finish(
+        _ token: UInt64, _ certificate: ClientCertificate?, _ sessionBox: SessionBox? = nil
+    ) {
+        guard let handshake = inProgress.removeValue(forKey: token) else { return }
+        // Remove it before closing. The owner's descriptor keeps the socket open, and with it the epoll
+        // registration.
+        poller.remove(handshake.socket)
+        report(handshake.request, certificate, sessionBox)
+    }
+
+    private func reject(_ request: HandshakeRequest) {
+        close(request.copy)
+        report(request, nil, nil)
+    }
+
+    private func report(
+        _ request: HandshakeRequest, _ certificate: ClientCertificate?, _ sessionBox: SessionBox?
+    ) {
+        _ = finished.post(
+            HandshakeWorker.Completion(
+                connection: request.connection, certificate: certificate, sessionBox: sessionBox))
+    }
+}

@@ -1,0 +1,233 @@
+import COpenSSL
+import Platform
+import Primitives
+import Synchronization
+
+/// A node's TLS settings.
+public struct TLSFiles: Sendable, Equatable {
+    /// The PEM file with the node's certificate and any intermediates.
+    public var certificate: String
+    /// The PEM file with the certificate's private key.
+    public var key: String
+    /// The PEM file with the authorities that issue user certificates, and their CRLs. If nil, users need no
+    /// certificate.
+    public var clientAuthorities: String?
+    /// The PEM file with the authorities that issue node certificates, and their CRLs. If nil,
+    /// ``clientAuthorities`` or the system's authorities are used.
+    public var authorities: String?
+    /// The common or alternative names that identify node certificates. If empty, the organizational unit is
+    /// used.
+    public var peerNames: [String] = []
+    /// Whether nodes can identify themselves by a cluster key instead of a certificate.
+    public var hasClusterKey = false
+
+    /// Creates settings from the paths of a certificate and its key.
+    public init(certificate: String, key: String) { (self.certificate, self.key) = (certificate, key) }
+
+    /// Whether nodes are recognised by their certificates.
+    public var identifiesPeers: Bool { clientAuthorities != nil || !peerNames.isEmpty }
+}
+
+/// A node's certificate and authorities, for inbound and outbound connections. Changed files are validated
+/// before they replace what is in use.
+public final class TLSCredentials: Sendable {
+    /// The result of ``refresh(force:)``.
+    public struct Reload: Sendable {
+        /// Whether a new certificate or new authorities are in use.
+        public var hasChanged = false
+        /// The reason why changed files were rejected.
+        public var failure: String?
+    }
+
+    private struct Sources {
+        var certificate, key: PEMFile
+        var nodes, clients: PEMFile?
+
+        var hasChanged: Bool { [certificate, key, nodes, clients].contains { $0?.hasChanged == true } }
+
+        mutating func identity(force: Bool) throws(TLSError) -> Identity {
+            try Identity(certificate: &certificate, key: &key, force: force)
+        }
+
+        mutating func policy(_ peerNames: [String], force: Bool) throws(TLSError) -> TrustPolicy {
+            try TrustPolicy(
+                nodes: try AuthorityBundle(ifAny: &nodes, force: force),
+                clients: try AuthorityBundle(ifAny: &clients, force: force), peerNames: peerNames)
+        }
+    }
+
+    let files: TLSFiles
+    /// Locked during file I/O, so only ``refresh(force:)`` may use it.
+    private let sources: Mutex<Sources>
+    private let state: Mutex<(context: TLSContext, failure: String?)>
+    private let membership = Mutex<(host: String?, hasPeers: Bool)>((nil, false))
+
+    /// Reads the files, and throws if they are unusable. See also ``problems(hasPeers:)``.
+    public init(_ files: TLSFiles) throws(TLSError) {
+        guard files.peerNames.isEmpty || files.authorities ?? files.clientAuthorities != nil else {
+            throw TLSError(line: "--tls-peer-name needs --tls-ca or --tls-client-ca")
+        }
+        var sources = Sources(
+            certificate: PEMFile("certificate", files.certificate), key: PEMFile("key", files.key),
+            nodes: files.authorities.map { PEMFile("list of authorities", $0) },
+            clients: files.clientAuthorities.map { PEMFile("list of authorities", $0) })
+        let context = try TLSContext(
+            try sources.identity(force: false), try sources.policy(files.peerNames, force: false), files)
+        self.files = files
+        self.sources = Mutex(sources)
+        state = Mutex((context, nil))
+    }
+
+    var context: TLSContext { state.withLock { $0.context } }
+
+    /// Sets what reloads are validated against: the node's member URL, and whether there are other members.
+    public func setMembership(url: String, hasPeers: Bool) {
+        let authority = String(url.dropFirst("https://".count).prefix { $0 != "/" })
+        let host = (SocketAddress.split(authority) ?? SocketAddress.split(authority + ":443"))?.host
+        membership.withLock { $0 = (url.hasPrefix("https://") ? host : nil, hasPeers) }
+    }
+
+    /// Creates the session for a new connection on a non-blocking socket.
+    func makeSession() -> TLSSession? { TLSSession(context) }
+
+    /// When the certificates and CRLs in use expire.
+    public var expiries: [Expiry] { context.expiries }
+
+    /// Returns the reasons why peers or clients would currently reject the certificate in use.
+    public func problems(hasPeers: Bool) -> [CertificateProblem] {
+        let context = context
+        return CertificateProblem.all(of: context.identity, context.policy, files)
+            .filter { hasPeers || $0.affectsClients }
+    }
+
+    /// One line for each CRL in use that is ignored because of its signature.
+    public var ignoredRevocationLists: [String] { context.ignoredRevocationLists }
+
+    /// The lines to log when the files have been loaded.
+    public func warnings(hasPeers: Bool) -> [String] {
+        problems(hasPeers: hasPeers).map(\.description) + ignoredRevocationLists
+    }
+
+    /// The reason why the files on disk were rejected, or nil if they are in use.
+    public var reloadFailure: String? { state.withLock { $0.failure } }
+
+    /// Reloads the changed files that are valid. The certificate and the authorities are reloaded
+    /// independently, so that a bad certificate does not delay a revocation.
+    public func refresh(force: Bool = false) -> Reload {
+        sources.withLock { sources in
+            // A rejected certificate may have become valid meanwhile.
+            guard force || reloadFailure != nil || sources.hasChanged else { return Reload() }
+            let old = context
+            var (identity, policy, failures) = (old.identity, old.policy, [String]())
+            do throws(TLSError) {
+                identity = try sources.identity(force: force)
+            } catch {
+                failures.append(error.description)
+            }
+            do throws(TLSError) {
+                let new = try sources.policy(files.peerNames, force: force)
+                if new.nodeBundle != policy.nodeBundle || new.clientBundle != policy.clientBundle {
+                    policy = new
+                }
+            } catch {
+                failures.append(error.description)
+            }
+            var new = old
+            for (identity, policy) in [(identity, policy), (old.identity, policy), (identity, old.policy)]
+            where identity != old.identity || policy !== old.policy {
+                do throws(TLSError) {
+                    try validate(identity, policy, replacing: old)
+                    new = try TLSContext(identity, policy, files)
+                    break
+                } catch {
+                    if !failures.contains(error.description) { failures.append(error.description) }
+                }
+            }
+            let failure = failures.isEmpty ? nil : failures.joined(separator: "; ")
+            state.withLock { $0 = (new, failure) }
+            return Reload(hasChanged: new !== old, failure: failure)
+        }
+    }
+
+    /// Rejects a change that would introduce a new problem.
+    private func validate(_ identity: Identity, _ policy: TrustPolicy, replacing old: TLSContext)
+        throws(TLSError)
+    {
+        let now = Clock.wallTime()
+        for (path, bundle, previous) in [
+            (files.authorities, policy.nodeBundle, old.policy.nodeBundle),
+            (files.clientAuthorities, policy.clientBundle, old.policy.clientBundle),
+        ] {
+            guard let path, let bundle, bundle.certificates != previous?.certificates else { continue }
+            if bundle.certificates.allSatisfy({ $0.notAfter <= now }) {
+                throw TLSError(line: "all authorities in \(path) have expired")
+            }
+        }
+        let (host, hasPeers) = membership.withLock { $0 }
+        let existing = CertificateProblem.all(of: old.identity, old.policy, files).map(\.kind)
+        let added = CertificateProblem.all(of: identity, policy, files).first { problem in
+            guard problem.affectsClients || hasPeers else { return false }
+            guard identity == old.identity else {
+                // Any certificate within its validity period is better than an expired one.
+                return problem.kind == .outOfDate
+                    || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
+            }
+            // A CRL is always accepted. Dropping the node's own authority would cut it off from its peers.
+            return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
+        }
+        if let added { throw TLSError(line: added.description) }
+        // The URL may be an unused guess, so it counts only if the current certificate covers it.
+        if let host, !existing.contains(.outOfDate), old.identity.leaf.isValid(forHost: host),
+            !identity.leaf.isValid(forHost: host)
+        {
+            throw TLSError(
+                line: "the certificate \(files.certificate) is not valid for \(host), the host of this "
+                    + "node's URL")
+        }
+    }
+}
+
+extension AuthorityBundle {
+    init?(ifAny file: inout PEMFile?, force: Bool = false) throws(TLSError) {
+        guard var present = file else { return nil }
+        defer { file = present }
+        try self.init(&present, force: force)
+    }
+}
+
+/// An `SSL_CTX` with its identity and policy. It is immutable after `init` and reference-counted by OpenSSL,
+/// so threads may share it.
+final class TLSContext: @unchecked Sendable {
+    let pointer: OpaquePointer
+    let identity: Identity
+    let policy: TrustPolicy
+    let expiries: [Expiry]
+    let ignoredRevocationLists: [String]
+
+    init(_ identity: Identity, _ policy: TrustPolicy, _ files: TLSFiles) throws(TLSError) {
+        ERR_clear_error()
+        guard let pointer = SSL_CTX_new(TLS_server_method()) else { throw TLSError("TLS") }
+        (self.pointer, self.identity, self.policy) = (pointer, identity, policy)
+        expiries = Expiry.all(of: identity, policy, files)
+        ignoredRevocationLists = policy.bundles(in: files).flatMap { _, path, bundle in
+            bundle.revocationLists.filter(policy.hasBadSignature).map {
+                "the CRL of \($0.issuerName) in \(path) is ignored: its signature does not match "
+                    + "that authority"
+            }
+        }
+        parley_tls_prepare(pointer)
+        guard identity.install(in: pointer) else {
+            throw TLSError("cannot use the certificate \(files.certificate)")
+        }
+        guard policy.requestsCertificates else { return }
+        // A resumed session would skip the verification, and its ticket holds no intermediates.
+        parley_tls_disable_resumption(pointer)
+        let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
+        for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }
+        // A client without a certificate is accepted, and has no identity.
+        SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)
+        SSL_CTX_set_cert_verify_callback(pointer, { context, _ in TLSSession.verifyClient(context) }, nil)
+    }
+
+    deinit { SSL_CTX_free(pointer) }
+}

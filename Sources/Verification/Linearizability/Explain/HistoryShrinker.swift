@@ -1,0 +1,266 @@
+/// The remaining budget for shrinking a counterexample. It counts operations rather than time, so the result
+/// is the same on every machine.
+final class ShrinkBudget {
+    private let limit: Int
+    private var operations: Int
+    private var failures = 10
+
+    init(operations limit: Int) {
+        self.limit = limit
+        operations = limit
+    }
+
+    var isExhausted: Bool { operations <= 0 || failures <= 0 }
+
+    /// Charges the budget for a history of `count` operations. Returns false if the budget is exhausted.
+    func allows(_ count: Int) -> Bool {
+        if isExhausted { return false }
+        operations -= count + 1
+        return true
+    }
+
+    /// Records an undecided check, which is the most expensive kind.
+    func recordUndecided() { failures -= 1 }
+
+    /// Resets the budget to its original size divided by `divisor`.
+    func reset(_ divisor: Int) {
+        operations = limit / divisor
+        failures = 10 / divisor
+    }
+}
+
+/// Shrinks a failing history while keeping it failing. See `Explainer` for what discarding an operation
+/// means. Discarding operations can only remove violations.
+///
+/// It first grows a counterexample from the offending operation, adding related operations first, because
+/// small candidates are fastest to check. If that fails, it shrinks the full history by delta debugging
+/// (Zeller and Hildebrandt, 2002). Finally it tries to discard each remaining operation.
+struct HistoryShrinker {
+    private let operations: [HistoryOperation]
+    private var isKept: [Bool]
+    private var isWrong: ([HistoryOperation]) -> Bool? = { _ in nil }
+    private let budget: ShrinkBudget
+    /// Whether any operation was discarded.
+    private(set) var isReduced = false
+    /// Whether no further operation can be discarded.
+    private(set) var isMinimal = false
+    /// Whether the full history can be checked within the budget.
+    private var fitsBudget = false
+    /// Whether a check in the current round was undecided.
+    private var hasUndecidedCheck = false
+
+    init(_ operations: [HistoryOperation], _ budget: ShrinkBudget) {
+        self.operations = operations
+        self.budget = budget
+        isKept = [Bool](repeating: true, count: operations.count)
+    }
+
+    /// The operations that were not discarded.
+    var kept: [HistoryOperation] {
+        operations.indices.filter { isKept[$0] && operations[$0].hasResponse }.map { operations[$0] }
+    }
+
+    /// The current history: the kept operations, plus discarded writes with unknown outcomes.
+    var candidate: [HistoryOperation] { candidate(isKept) }
+
+    /// Discards the operations that returned after the violation, if a check at full detail can locate it.
+    /// Returns the index of the likely offending operation, falling back to the one with id `culprit`.
+    mutating func locate(
+        _ culprit: Int?, isWrong: @escaping ([HistoryOperation]) -> Bool?
+    ) -> Int? {
+        self.isWrong = isWrong
+        guard isWrong(candidate) == true else {
+            return completedIndices().first { operations[$0].id == culprit }
+        }
+        fitsBudget = true
+        cutEnd()
+        // The history is valid without the last operation to return, so every counterexample includes it.
+        return completedIndices().max { a, b in
+            (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
+        }
+    }
+
+    /// Discards as many operations as possible, starting from the one at index `first`. `isWrong` returns nil
+    /// if it is undecided or the budget is exhausted.
+    mutating func run(
+        from first: Int, isLast: Bool, isWrong: @escaping ([HistoryOperation]) -> Bool?
+    ) {
+        self.isWrong = isWrong
+        if !grow(from: first) {
+            // Growing failed, so shrink the full history, which is the most expensive option.
+            guard fitsBudget, isLast else { return }
+            cutStart()
+        }
+        isReduced = true
+        var size = kept.count <= 8 ? 1 : max(1, kept.count / 2)
+        while !budget.isExhausted {
+            let isSmaller = removeChunks(of: size)
+            if size == 1 && !isSmaller {
+                isMinimal = !budget.isExhausted && !hasUndecidedCheck
+                break
+            }
+            size = max(1, min(size / 2, kept.count / 2))
+        }
+    }
+
+    /// Discards further operations at full detail, after a run with less detail.
+    mutating func finish(isWrong: @escaping ([HistoryOperation]) -> Bool?) {
+        self.isWrong = isWrong
+        guard isMinimal else { return }
+        while removeChunks(of: 1) {}
+        isMinimal = !budget.isExhausted && !hasUndecidedCheck
+    }
+
+    /// Finds a small failing set. It takes the shortest failing prefix of the most relevant operations, whose
+    /// last element must be necessary, and repeats with the rest of that prefix.
+    private mutating func grow(from culprit: Int) -> Bool {
+        var others = relevant(to: culprit)
+        var core = [culprit]
+        while !budget.isExhausted {
+            if isWrong(candidate(keeping: core)) == true {
+                isKept = flags(core)
+                return true
+            }
+            var high = 1
+            while high < others.count, !isWrong(core, others.prefix(high)) {
+                if budget.isExhausted || core.count > 40 { return false }
+                high *= 2
+            }
+            high = min(high, others.count)
+            if high == others.count, !isWrong(core, others[...]) { return false }
+            var low = high / 2
+            while high - low > 1 {
+                let middle = (low + high) / 2
+                if isWrong(core, others.prefix(middle)) { high = middle } else { low = middle }
+            }
+            guard high > 0 else { return false }
+            core.append(others[high - 1])
+            others = Array(others[..<(high - 1)])
+        }
+        return false
+    }
+
+    private func isWrong(_ core: [Int], _ more: ArraySlice<Int>) -> Bool {
+        isWrong(candidate(keeping: core + more)) == true
+    }
+
+    /// Returns the other kept operations: those that share a value first, then by distance in time.
+    private func relevant(to culprit: Int) -> [Int] {
+        let values = Set(operations[culprit].values)
+        func rank(_ index: Int) -> (Int, UInt64, Int) {
+            let operation = operations[index]
+            let distance = operation.invoked.subtractingReportingOverflow(operations[culprit].invoked)
+            let isRelated = operation.values.contains(where: values.contains)
+            return (isRelated ? 0 : 1, distance.partialValue.magnitude, index)
+        }
+        return completedIndices().filter { $0 != culprit }.map(rank).sorted { $0 < $1 }.map(\.2)
+    }
+
+    private func flags(_ indices: [Int]) -> [Bool] {
+        var flags = [Bool](repeating: false, count: operations.count)
+        for index in indices { flags[index] = true }
+        return flags
+    }
+
+    private func candidate(keeping indices: [Int]) -> [HistoryOperation] { candidate(flags(indices)) }
+
+    /// Discards everything after the earliest return at which the history already fails.
+    private mutating func cutEnd() {
+        let order = completedIndices().sorted {
+            (operations[$0].returned ?? 0) < (operations[$1].returned ?? 0)
+        }
+        cut(order.reversed())
+    }
+
+    /// Discards everything before the latest invocation from which the history still fails.
+    private mutating func cutStart() {
+        cut(completedIndices().sorted { operations[$0].invoked < operations[$1].invoked })
+    }
+
+    /// Discards the longest prefix of `order` that leaves the history failing. Discarding can only remove
+    /// violations, so binary search finds the length.
+    private mutating func cut(_ order: [Int]) {
+        var low = 0
+        var high = order.count
+        while low < high {
+            let middle = (low + high + 1) / 2
+            if attempt(without: order[..<middle]) != nil { low = middle } else { high = middle - 1 }
+        }
+        for index in order[..<low] { isKept[index] = false }
+    }
+
+    private mutating func removeChunks(of size: Int) -> Bool {
+        var isSmaller = false
+        hasUndecidedCheck = false
+        var rest = completedIndices()[...]
+        while !rest.isEmpty, !budget.isExhausted {
+            let chunk = rest.prefix(size)
+            rest = rest.dropFirst(size)
+            guard let smaller = attempt(without: chunk) else { continue }
+            isKept = smaller
+            isSmaller = true
+        }
+        return isSmaller
+    }
+
+    private func completedIndices() -> [Int] {
+        operations.indices.filter { isKept[$0] && operations[$0].hasResponse }
+    }
+
+    /// Returns the keep flags with `chunk` discarded, if the history still fails.
+    private mutating func attempt(without chunk: ArraySlice<Int>) -> [Bool]? {
+        var smaller = isKept
+        for index in chunk { smaller[index] = false }
+        guard let isWrong = isWrong(candidate(smaller)) else {
+            hasUndecidedCheck = true
+            return nil
+        }
+        return isWrong ? smaller : nil
+    }
+
+    private func candidate(_ isKept: [Bool]) -> [HistoryOperation] {
+        var end = Int64.min
+        for (index, operation) in operations.enumerated() where isKept[index] && operation.hasResponse {
+            end = max(end, operation.returned ?? .max)
+        }
+        // An operation invoked after all kept operations returned cannot explain any of them.
+        return operations.enumerated().compactMap { index, operation in
+            if isKept[index], operation.hasResponse { return operation }
+            guard operation.isIndeterminateWrite || operation.hasChanged, operation.invoked <= end else {
+                return nil
+            }
+            var indeterminate = operation
+            indeterminate.outcome = .unknown("")
+            return indeterminate
+        }
+    }
+}
+
+extension HistoryOperation {
+    /// The values that the operation wrote or observed.
+    fileprivate var values: [[UInt8]] {
+        var values: [[UInt8]] = []
+        switch action {
+        case .put(_, let value, _): values.append(value)
+        case .batch(let puts, _): values += puts.map(\.value)
+        case .transaction(let transaction, _):
+            for case .put(_, let value) in transaction.allSteps { values.append(value) }
+        case .get, .list, .delete, .deleteRange, .increment: break
+        }
+        guard case .ok(let response, _) = outcome else { return values }
+        return values + response.values
+    }
+}
+
+extension HistoryOperation.Response {
+    /// The values in the response.
+    fileprivate var values: [[UInt8]] {
+        switch self {
+        case .found(let observed): observed.value.map { [$0] } ?? []
+        case .items(let items): items.compactMap(\.observed.value)
+        case .incremented(let sum, _, _): [Array(String(sum).utf8)]
+        case .transaction(let response, _): response.allResults.flatMap(\.values)
+        case .absent, .written, .deleted, .batch, .rejected: []
+        }
+    }
+}

@@ -1,0 +1,112 @@
+// Nodes whose disk was lost or restored from an older copy rejoin under the same rules as in production.
+
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import WAL
+
+extension Simulation {
+    /// Advances a node's vote eligibility check by one turn. Returns false if the process ended during it.
+    func advanceVoteEligibility(of node: SimulatedNode, _ localTime: Instant, _ wall: WallTime) -> Bool {
+        guard node.isCheckingEligibility, node.core != nil else { return true }
+        for (peer, number) in node.voteEligibility?.dueQueries(at: localTime) ?? [] {
+            requestPeerState(peer, number, from: node)
+        }
+        let hadVote = !node.core!.replica.raft.abstains
+        let event = node.voteEligibility?.progress(
+            &node.core!, at: localTime, wall: wall, directory: node.settings.dataDirectory, on: node.disk)
+        node.isCheckingEligibility = node.voteEligibility?.isSettled == false
+        _ = node.disk.takeConsumed()
+        if node.disk.isDead {
+            terminate(node, node.diskCrashCause)
+            return false
+        }
+        guard !hadVote, !node.core!.replica.raft.abstains else { return true }
+        node.lacksVote = false
+        guard let lostState = node.lostState else { return true }
+        node.lostState = nil
+        guard event == .rejoined else { return handleUndetectedLoss(node, lostState) }
+        statistics.rejoined += 1
+        let raft = node.core!.replica.raft
+        if !raft.hasRecovered(lostState) {
+            fail("I59", "\(raft) regained its vote without recovering \(lostState)")
+        }
+        return true
+    }
+
+    /// Handles a node that is about to vote although it has lost data. That is a violation if the node knew
+    /// of the loss. If it could not reach a peer that knew in time, the operator replaces the disk. Returns
+    /// false if the process ended.
+    private func handleUndetectedLoss(_ node: SimulatedNode, _ lostState: AcknowledgedState) -> Bool {
+        if node.hasDetectedLoss || node.lossReporter != nil {
+            let source = node.lossReporter.map { "learned that from n\($0)" } ?? "detected that"
+            fail("I59", "n\(node.index + 1) has lost \(lostState), \(source), and can still vote")
+            return true
+        }
+        // End this turn here, because the calls below may run the turns of other nodes.
+        events.removeAll()
+        statistics.silentLosses += 1
+        emit(.failedToStart(node: node.index, reason: "its disk has silently lost durable data"))
+        node.lostState = lostState
+        loseDisk(node)
+        scheduleStart(node, after: .milliseconds(100))
+        return false
+    }
+
+    /// Replaces the node's disk with an empty one.
+    func loseDisk(_ node: SimulatedNode) {
+        terminate(node, .power)
+        node.disk.restore(node.newDisk)
+        node.disk.cancelInjections()
+        node.isDiskReplaced = true
+        recordDataLoss(of: node)
+        // A node that joined got its id from the cluster, which never reuses an id.
+        if node.joinsLater { replace(node) }
+    }
+
+    /// Records that the node's disk has lost data.
+    func recordDataLoss(of node: SimulatedNode) {
+        node.hasDiskDamage = true
+        node.hasUndetectableDamage = true
+        node.lacksVote = true
+        node.hasLostData = true
+        if phase != .safety { restoreHealthyQuorum() }
+    }
+
+    /// Handles a peer state reply. The simulator also evaluates the reply independently, to check the node's
+    /// decision.
+    func handlePeerStateReply(
+        _ reply: PeerStateReply?, requestNumber: UInt64, from peer: NodeID, _ node: SimulatedNode,
+        _ localTime: Instant,
+        _ wall: WallTime
+    ) {
+        guard node.core != nil else { return }
+        // A reply about an earlier term than the node's current one is inconclusive.
+        let (term, last) = (node.core!.replica.raft.term, node.core!.replica.raft.lastIndex)
+        if node.lostState != nil, let known = reply?.lastKnownState,
+            known.term > term || (known.term == term && known.matchIndex > last)
+        {
+            node.lossReporter = peer
+        }
+        let event = node.voteEligibility?.handle(
+            reply, to: requestNumber, from: peer, &node.core!, at: localTime, wall: wall)
+        if event == .rejoins(isOldCopy: true), !node.hasLostData, !node.hasDiskDamage {
+            fail(
+                "I59",
+                "n\(node.index + 1) has lost no data, but concluded from the reply of n\(peer) that it has"
+            )
+        }
+    }
+}
+
+extension Raft {
+    /// Returns whether the acknowledged state is durable again, or has since been superseded on all nodes.
+    fileprivate func hasRecovered(_ acknowledged: AcknowledgedState) -> Bool {
+        var durable = AcknowledgedState(of: self)
+        durable.last = LogPosition(index: durableIndex, term: self.term(at: durableIndex) ?? .zero)
+        // A vote for itself does not matter, because the candidacy ended with the process.
+        let isTermKept = term >= acknowledged.term || acknowledged.vote == id
+        return isTermKept && durable.reaches(acknowledged.last)
+    }
+}

@@ -1,0 +1,41 @@
+import Consensus
+import Primitives
+
+/// Thesis, figure 3.1: "currentTerm: latest term server has seen (initialized to 0 on first boot, increases
+/// monotonically)"; "commitIndex […] increases monotonically"; "lastApplied […] increases monotonically". A
+/// crash may lose only state that was not durable.
+final class MonotonicTerms: Invariant {
+    static let name = "I2"
+    static let summary =
+        "A node's term, commit index, applied index and revision never decrease, and their durable "
+        + "values survive a restart."
+    let eventKinds: SimulationEventKinds = [.turnEnded, .started]
+
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .turnEnded(let index):
+            let node = observations.nodes[index]
+            let (old, new) = (node.before, node.now)
+            let grows =
+                new.term >= old.term && new.commit >= old.commit && new.applied >= old.applied
+                && new.snapshot >= old.snapshot && new.first >= old.first
+                && new.checkpoint >= old.checkpoint
+                && new.state.revision >= old.state.revision
+                && new.state.compactRevision >= old.state.compactRevision
+            if !grows { throw violation("\(node.name) regressed from \(old) to \(new)") }
+        case .started(let index):
+            let node = observations.nodes[index]
+            guard !node.hasSilentDiskFault else { return }
+            try require(
+                node.now.term >= node.disk.term && node.now.commit >= node.disk.commit,
+                "\(node.name) starts in term \(node.now.term) with commit index \(node.now.commit); "
+                    + "\(node.disk.term) and \(node.disk.commit) were durable")
+            let checkpoint = node.disk.checkpoints.last?.index ?? .zero
+            try require(
+                node.now.applied >= checkpoint,
+                "\(node.name) starts with entry \(node.now.applied) applied; its checkpoint of \(checkpoint) "
+                    + "was durable")
+        default: break
+        }
+    }
+}

@@ -1,0 +1,101 @@
+import Consensus
+import NodeCore
+import Primitives
+import Store
+
+/// After every committed entry, barriers, their parties and their responses match ``BarrierModel``. A
+/// generation is released exactly when its last party arrives. A repeated arrival counts once. All waiters
+/// are notified together, in arrival order. When a party's lease ends, the generation breaks for all parties.
+final class BarriersMatchModel: CoordinationInvariant {
+    static let name = "I50"
+    static let summary =
+        "A barrier opens when its last party arrives, for all at once and never before, or breaks for all."
+    private var model = BarrierModel()
+    private var leases: Set<String> = []
+
+    func check(
+        _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term _: Term, _ index: LogIndex
+    ) throws(Violation) {
+        let liveLeases = Set(ghost.leases.map(\.id))
+        defer { leases = liveLeases }
+        model.ended = [:]
+        var settled: [RequestID: BarrierModel.ExpectedResult] = [:]
+        for case .settled(let request, .done(let result)) in ghost.notifications {
+            if let outcome = result.value as? BarrierOutcome {
+                settled[request] = BarrierModel.ExpectedResult(outcome)
+            }
+        }
+        if let outcome = applied.ownOutcome { try apply(applied, outcome, ghost, index) }
+        if case .coordinate(.timers(.fire)) = ghost.command.operation {
+            try fire(&settled, ghost, index)
+        }
+        let ended = leases.subtracting(liveLeases)
+        if !ended.isEmpty {
+            model.end(leases: ended) { name in ghost.barriers.first { $0.state.name == name }?.state.broken }
+        }
+        try require(
+            settled == model.ended,
+            "entry \(index) ends the waits \(settled); expected \(model.ended)")
+        try compare(ghost, index)
+    }
+
+    private func apply(
+        _ applied: StoreGhost.Applied, _ outcome: Outcome, _ ghost: CoordinationGhost, _ index: LogIndex
+    ) throws(Violation) {
+        switch ghost.command.operation {
+        case .coordinate(.act(let action)):
+            guard let expected = model.apply(action.value, applied.request, leases) else { return }
+            try require(
+                BarrierModel.ExpectedResult(outcome) == expected,
+                "entry \(index), \(action), resulted in \(outcome); expected \(expected)")
+        case .coordinate(.abandon(let request)): model.abandon(request)
+        default: break
+        }
+    }
+
+    /// Applies wait timeouts and the expiry of unused barriers. Another invariant checks their timing.
+    private func fire(
+        _ settled: inout [RequestID: BarrierModel.ExpectedResult], _ ghost: CoordinationGhost,
+        _ index: LogIndex
+    ) throws(Violation) {
+        for (request, expected) in settled {
+            switch expected {
+            case .arrived: break
+            case .left(_, let left, let parties) where left < parties: break
+            default: continue
+            }
+            try require(
+                model.timeOut(request, expected),
+                "entry \(index) ends the wait of \(request) with \(expected)")
+            settled[request] = nil
+        }
+        let known = Set(ghost.barriers.map(\.state.name))
+        for (name, barrier) in model.barriers where barrier.settings.timeToLive > 0 && !known.contains(name) {
+            model.end(name)
+        }
+    }
+
+    private func compare(_ ghost: CoordinationGhost, _ index: LogIndex) throws(Violation) {
+        try require(
+            Set(ghost.barriers.map(\.state.name)) == Set(model.barriers.keys),
+            "after entry \(index) the store has \(ghost.barriers.map(\.state.name)); expected "
+                + "\(model.barriers.keys.sorted())")
+        for barrier in ghost.barriers {
+            guard let expected = model.barriers[barrier.state.name] else { continue }
+            let state = barrier.state
+            let here = expected.isOpen ? [] : barrier.arrivedMembers
+            try require(
+                state.generation == expected.generation && state.arrived == expected.count
+                    && state.released == expected.released && state.left == expected.left
+                    && state.broken == expected.broken && state.settings == expected.settings
+                    && here.elementsEqual(expected.arrivedMembers, by: Self.isSame)
+                    && barrier.releasedMembers.elementsEqual(expected.releasedMembers, by: Self.isSame),
+                "after entry \(index) the store has \(barrier); expected \(expected)")
+        }
+    }
+
+    private static func isSame(_ member: BarrierMember, _ expected: BarrierModel.Member) -> Bool {
+        member.name == expected.name && member.lease == expected.lease && member.index == expected.index
+            && member.isWaiting == (expected.request != nil) && member.hasLeft == expected.hasLeft
+    }
+}

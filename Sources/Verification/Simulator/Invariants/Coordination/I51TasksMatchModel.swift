@@ -1,0 +1,203 @@
+import Consensus
+import NodeCore
+import Primitives
+import Store
+
+/// After every committed entry, tasks, claims and workers match ``TaskModel``. A finished task is never
+/// assigned again. A task has at most one current claim, and only its token can finish, extend or release the
+/// task. No task is assigned before all its dependencies have completed.
+final class TasksMatchModel: CoordinationInvariant {
+    static let name = "I51"
+    static let summary =
+        "A task has one worker at a time and only its current claim can finish it; it is assigned in "
+        + "order, after its dependencies, and never again once finished."
+    private var model = TaskModel()
+    private var leases: Set<String> = []
+    /// The last task of each schedule.
+    private var lastOf: [String: TaskID] = [:]
+    /// The highest number assigned to a task or a claim.
+    private var lastNumber: UInt64 = 0
+
+    func check(
+        _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
+    ) throws(Violation) {
+        let liveLeases = Set(ghost.leases.map(\.id))
+        defer { leases = liveLeases }
+        if let outcome = applied.ownOutcome {
+            switch ghost.command.operation {
+            case .coordinate(.act(let action)):
+                guard let work = ghost.work else { break }
+                try apply(action.value, applied.request, outcome, work.time, index)
+            case .coordinate(.timers(.fire(let leader, let numbers))) where leader == term:
+                model.fire(numbers)
+                model.end(leases: leases.subtracting(liveLeases))
+                if let work = ghost.work { try addScheduled(work, index) }
+            case .coordinate(.timers(.rewind)):
+                if let work = ghost.work { try rewindTime(work, index) }
+            case .coordinate(.abandon(let request)): model.abandon(request)
+            default: break
+            }
+        }
+        model.end(leases: leases.subtracting(liveLeases))
+        if let work = ghost.work { try compare(work, index) }
+    }
+
+    /// Checks that a time rewind keeps ready tasks in order and leaves none due in the future.
+    private func rewindTime(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
+        var last = (was: Int64.min, is: Int64.min)
+        let ready = model.tasks.indices.filter { model.tasks[$0].state == .ready }
+        for position in ready.sorted(by: { model.tasks[$0].due < model.tasks[$1].due }) {
+            guard let task = work.tasks.first(where: { $0.id == model.tasks[position].id }) else { continue }
+            let (was, now) = (model.tasks[position].due, task.due.milliseconds)
+            try require(
+                now <= was && (now <= work.time.milliseconds || now == was)
+                    && (last.was == was) == (last.is == now) || now >= last.is,
+                """
+                entry \(index) rewinds time to \(work.time.milliseconds) ms and wrongly moves \(task) from \
+                \(was) ms
+                """
+            )
+            model.tasks[position].due = now
+            last = (was, now)
+        }
+    }
+
+    // MARK: Applying the entry to the model
+
+    private func apply(
+        _ action: any Action, _ request: RequestID, _ outcome: Outcome, _ time: WallTime, _ index: LogIndex
+    ) throws(Violation) {
+        let expected: Outcome
+        switch action {
+        case let add as AddTask:
+            var id = TaskID(0)
+            if case .coordinated(.task(.added(let reported, _, isNew: true))) = outcome {
+                id = reported
+                try recordNumber(reported.number, index)
+            }
+            expected = model.add(add.task, as: id, at: time)
+        case let action as ClaimTasks:
+            let positions = model.claimable(by: action.worker, kinds: action.kinds, maximum: action.maximum)
+            return try claim(positions, by: action.worker, request, outcome, time, index)
+        case let action as RegisterWorker:
+            return try register(action.name, action.capacity, action.labels, outcome, index)
+        case let action as any ClaimedTaskAction: expected = model.applyClaimCommand(action, at: time)
+        case let cancel as CancelTask: expected = model.cancel(cancel.id)
+        case let remove as RemoveWorker: expected = model.remove(worker: remove.name)
+        case let delete as DeleteSchedule:
+            lastOf[delete.name] = nil
+            return
+        // A schedule has no effect until it fires, and simulated clients do not add tasks in bulk.
+        default: return
+        }
+        try require(
+            outcome == expected, "entry \(index), \(action), ends with \(outcome); by the rules \(expected)")
+    }
+
+    private func claim(
+        _ positions: [Int], by worker: String, _ request: RequestID, _ outcome: Outcome, _ time: WallTime,
+        _ index: LogIndex
+    ) throws(Violation) {
+        guard case .coordinated(.task(.claimed(let claimed))) = outcome else {
+            throw violation("entry \(index) claims tasks but resulted in \(outcome)")
+        }
+        try require(
+            claimed.map(\.id) == positions.map { model.tasks[$0].id },
+            "entry \(index) assigns \(claimed.map(\.id)) to \(worker); expected "
+                + "\(positions.map { model.tasks[$0].id })")
+        for (position, reported) in zip(positions, claimed) {
+            try recordNumber(reported.token, index)
+            model.claim(position, token: reported.token, by: worker, request)
+            let task = model.tasks[position]
+            try require(
+                reported.attempt == task.attempts && reported.payload == task.new.payload
+                    && reported.timeout == task.new.timeout
+                    && reported.deadline.milliseconds == time.milliseconds + task.new.timeout,
+                "entry \(index) assigns \(reported); expected \(task)")
+        }
+    }
+
+    private func register(
+        _ name: String, _ capacity: Int, _ labels: [String], _ outcome: Outcome, _ index: LogIndex
+    ) throws(Violation) {
+        guard case .coordinated(.task(.registered(let worker, let isNew))) = outcome else {
+            throw violation("entry \(index) does not register \(name): \(outcome)")
+        }
+        let known = model.workers[name]
+        try require(
+            isNew == (known == nil) && (known == nil || known?.lease == worker.lease),
+            "entry \(index) registers \(worker), \(isNew ? "new" : "known"); expected "
+                + "\(known.map { "\($0)" } ?? "new")")
+        model.workers[name] = TaskModel.Member(lease: worker.lease, capacity: capacity, labels: labels)
+    }
+
+    /// Adds the tasks that schedules created, at most one each.
+    private func addScheduled(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
+        let added = work.schedules.compactMap { schedule in
+            schedule.last.map { (schedule, id: $0.task) }
+        }
+        for (schedule, id) in added.sorted(by: { $0.id < $1.id }) where id.number > lastNumber {
+            let isBusy = lastOf[schedule.name].flatMap { model.index(of: $0) }
+                .map { !model.tasks[$0].state.isFinal }
+            try require(
+                !(schedule.plan.skipsOverlap && isBusy == true),
+                "entry \(index) adds \(id) for \(schedule), whose last task is not finished")
+            try recordNumber(id.number, index)
+            _ = model.add(schedule.plan.task, as: id, at: work.time)
+            lastOf[schedule.name] = id
+        }
+    }
+
+    /// Checks that the number of a new task or claim is higher than all earlier ones.
+    private func recordNumber(_ number: UInt64, _ index: LogIndex) throws(Violation) {
+        try require(number > lastNumber, "entry \(index) issues number \(number) after \(lastNumber)")
+        lastNumber = number
+    }
+
+    // MARK: Comparing with the store
+
+    private func compare(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
+        try require(
+            work.tasks.map(\.id) == model.tasks.map(\.id),
+            "after entry \(index) the store has \(work.tasks.map(\.id)); expected \(model.tasks.map(\.id))")
+        for (position, task) in work.tasks.enumerated() {
+            try require(
+                isSame(task, model.tasks[position]),
+                "after entry \(index) the store has \(task); expected \(model.tasks[position])")
+            switch task.status {
+            case .waiting(let timer, _): model.tasks[position].timer = timer
+            case .claimed(let claim): model.tasks[position].timer = claim.timer
+            default: break
+            }
+        }
+        let workers = work.workers.map { worker in
+            (
+                worker.name,
+                TaskModel.Member(
+                    lease: worker.lease, capacity: worker.capacity, labels: worker.labels)
+            )
+        }
+        try require(
+            Dictionary(uniqueKeysWithValues: workers) == model.workers,
+            "after entry \(index) the store has \(work.workers); expected \(model.workers)")
+    }
+
+    private func isSame(_ task: TaskRecord, _ expected: TaskModel.Item) -> Bool {
+        guard task.state == expected.state, task.attempts == expected.attempts,
+            task.due.milliseconds == expected.due
+        else { return false }
+        switch task.status {
+        case .waiting(let timer, let blockers):
+            return (timer != 0) == expected.isDelayed && Int(blockers) == expected.blockers.count
+        case .claimed(let claim): return claim.token == expected.token && claim.worker == expected.worker
+        // If several dependencies failed, the store may name any of them.
+        case .failed(.dependency(let other)):
+            guard case .dependency? = expected.failure, task.after.contains(other) else { return false }
+            return model.tasks.contains {
+                $0.id == other && $0.state.isFinal && $0.state != .completed
+            }
+        case .failed(let failure): return failure == expected.failure
+        case .ready, .completed, .cancelled: return true
+        }
+    }
+}

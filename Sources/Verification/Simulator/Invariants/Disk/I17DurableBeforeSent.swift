@@ -1,0 +1,47 @@
+import Consensus
+import Primitives
+
+/// Thesis, figure 3.1: term, vote and log are "updated on stable storage before responding to RPCs". State
+/// counts as durable if the disk thread has reported it by the time that the message is sent.
+final class DurableBeforeSent: Invariant {
+    static let name = "I17m"
+    static let summary =
+        "A node sends a message only after its term and any entries that it acknowledges are durable."
+    let eventKinds: SimulationEventKinds = [.sent]
+
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        guard case .sent(let position, let message) = event else { return }
+        let node = observations.nodes[position]
+        var durable = node.disk.term
+        switch message.body {
+        case .voteRequest(let request) where request.isPreVote: durable = durable.next
+        // A granted pre-vote carries the term that the candidate would start.
+        case .voteResponse(let response) where response.isPreVote && response.granted: durable = message.term
+        default: break
+        }
+        try require(
+            message.term <= durable,
+            """
+            \(node.name) sent a message in term \(message.term), but its durable term is \(durable): \
+            \(message)
+            """
+        )
+        guard case .appendResponse(let response) = message.body,
+            case .matched(let index) = response.outcome,
+            // A queued response may belong to an earlier term.
+            message.term == node.now.term
+        else { return }
+        try require(
+            index <= max(node.disk.log.lastIndex, node.disk.checkpointed),
+            "\(node.name) acknowledges \(index); its log is durable up to \(node.disk.log.last)")
+        guard let leader = observations.leaders[message.term].map({ observations.nodes[$0] }),
+            // After a restart the leader may have a shorter log, but it then no longer leads that term and
+            // ignores the response.
+            leader.now.role == .leader, leader.now.term == message.term, leader.isAlive,
+            leader.memory.base.index <= index
+        else { return }
+        try require(
+            node.disk.holds(index, of: leader.memory),
+            "\(node.name) acknowledges \(index) to \(leader.name), whose log differs up to that index")
+    }
+}

@@ -1,0 +1,47 @@
+import Consensus
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// A leader that is low on disk space and cannot transfer leadership definitively rejects writes that consume
+/// space. I3, I17 and I17m check that it does not acknowledge or vote without persisting, and V6 checks that
+/// it recovers.
+final class FullDisksRejectWrites: Invariant {
+    static let name = "I46"
+    static let summary =
+        "A node that is low on disk space and must lead definitively rejects writes that consume space."
+    let eventKinds: SimulationEventKinds = [.event, .client, .turnEnded]
+    private var node: Int?
+    private var tokens: [UInt64] = []
+
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .event(let index, .write(let write)):
+            guard observations.nodes[index].now.rejectsWrites, write.operation.consumesSpace else { return }
+            node = index
+            tokens.append(write.token)
+        case .client(let index, .rejected(let token, _, let reason)):
+            guard index == node, tokens.contains(token) else { return }
+            try require(
+                reason.isDefinite,
+                """
+                \(observations.nodes[index].name) is low on disk space but rejects a write with the \
+                indefinite \(reason)
+                """
+            )
+            tokens.removeAll { $0 == token }
+        case .turnEnded(let index):
+            guard index == node else { return }
+            defer {
+                node = nil
+                tokens.removeAll()
+            }
+            let ghost = observations.nodes[index]
+            try require(
+                tokens.isEmpty || !ghost.now.rejectsWrites,
+                "\(ghost.name) is low on disk space but did not reject \(tokens.count) writes")
+        default: break
+        }
+    }
+}

@@ -1,0 +1,34 @@
+import Consensus
+import Primitives
+
+/// Raft assumes that nodes remember their votes and acknowledged entries. A node that may have lost state
+/// must abstain until it has caught up. The simulation engine, which knows each disk's contents, ensures that
+/// no node regains its vote too early.
+final class AbstainAfterStateLoss: Invariant {
+    static let name = "I59"
+    static let summary =
+        "A node that restarts with lost state abstains and acknowledges only committed entries."
+    let eventKinds: SimulationEventKinds = [.started, .sentLog]
+
+    func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
+        switch event {
+        case .started(let position):
+            let node = observations.nodes[position]
+            guard node.hasSilentDiskFault, !node.disk.isRecovered(in: node.now, node.memory) else { return }
+            try require(
+                node.now.abstains,
+                "\(node.name) starts with a log up to \(node.memory.last), had one up to "
+                    + "\(node.disk.log.last), and does not abstain")
+        case .sent(let position, let message):
+            let node = observations.nodes[position]
+            // A removed node has lost nothing, and its earlier acknowledgements may still be in flight.
+            guard node.now.abstains, !node.isRemoved, case .appendResponse(let response) = message.body,
+                case .matched(let index) = response.outcome
+            else { return }
+            try require(
+                index <= node.now.commit,
+                "\(node.name) abstains but acknowledges \(index), above its commit index \(node.now.commit)")
+        default: break
+        }
+    }
+}

@@ -1,0 +1,91 @@
+import Consensus
+import Primitives
+
+// Terms and votes (thesis 3.4, 3.6.1, 9.6).
+
+extension ModelChecker.Invariants {
+    static let monotonicity = StepInvariant(
+        name: "never back",
+        summary: "Term and commit index never decrease while a node runs, and a crash reverts them only to "
+            + "their values on disk; a vote never changes within a term."
+    ) { turn in
+        let after = turn.member.raft
+        let isCrash = turn.action.kind == .crash
+        let before = isCrash ? turn.before.disk.hardState : turn.before.raft.hardState
+        if after.term < before.term { return "the term goes back from \(before.term): \(after)" }
+        if after.commit < before.commit {
+            return "the commit index goes back from \(before.commit): \(after)"
+        }
+        if after.term == before.term, let vote = before.vote, after.vote != vote {
+            return "the vote for \(vote) in term \(after.term) changes: \(after)"
+        }
+        return nil
+    }
+
+    static let leaderDoesNotVote = MessageInvariant(
+        name: "leader votes for itself",
+        summary: "A leader does not vote for another candidate in the term it leads."
+    ) { message, member in
+        guard case .voteResponse(let response) = message.body, response.granted, !response.isPreVote,
+            member.raft.role == .leader, member.raft.term == message.term
+        else { return nil }
+        return "\(message) is sent by the leader of that term"
+    }
+
+    static let electionRestriction = StepInvariant(
+        name: "up-to-date vote",
+        summary: "A node grants a vote or pre-vote only to a candidate whose log ends in a later term than "
+            + "its own, or in the same term and at least as far."
+    ) { turn in
+        guard let message = turn.message, case .voteRequest(let request) = message.body else { return nil }
+        let own = turn.before.raft.lastPosition
+        let isUpToDate =
+            request.last.term > own.term
+            || (request.last.term == own.term && request.last.index >= own.index)
+        if isUpToDate { return nil }
+        // An earlier vote for the same candidate may be repeated.
+        let isNewVote = turn.member.raft.vote == message.from && turn.before.raft.vote != message.from
+        let isPreVoteGrant = turn.producedMessages.contains { reply in
+            if case .voteResponse(let response) = reply.body {
+                return response.isPreVote && response.granted
+            }
+            return false
+        }
+        guard isNewVote && turn.member.raft.term == message.term || isPreVoteGrant else { return nil }
+        return "\(message) is granted although the voter's log ends at \(own)"
+    }
+
+    static let preVoteChangesNothing = StepInvariant(
+        name: "pre-vote without effect",
+        summary: "A pre-vote request changes no term, vote, leader or log, writes nothing, and changes no "
+            + "role except to follower."
+    ) { turn in
+        guard let message = turn.message, case .voteRequest(let request) = message.body, request.isPreVote,
+            !turn.before.isMidTurn
+        else { return nil }
+        let (before, after) = (turn.before.raft, turn.member.raft)
+        let isSame =
+            before.hardState == after.hardState && before.leader == after.leader
+            && before.lastPosition == after.lastPosition && before.durableIndex == after.durableIndex
+        let mayBeRole = before.role == after.role || (before.role == .preCandidate && after.role == .follower)
+        return isSame && mayBeRole && !turn.hasWrittenState ? nil : "\(before) becomes \(after) by \(message)"
+    }
+
+    static let electedByQuorum = StateInvariant(
+        name: "elected by a quorum",
+        summary:
+            "A majority has on disk either a vote for the leader of the term, or a later term."
+    ) { nodes, changed, _ in
+        let leader = nodes[changed]
+        guard leader.role == .leader else { return nil }
+        var votes = 0
+        for node in nodes
+        where node.durableTerm > leader.term
+            || (node.durableTerm == leader.term && node.durableVote == changed + 1)
+        {
+            votes += 1
+        }
+        if votes > nodes.count / 2 { return nil }
+        return "node \(changed + 1) leads in term \(leader.term) with \(votes) votes of \(nodes.count)"
+    }
+}

@@ -1,0 +1,185 @@
+import Consensus
+import Platform
+import Primitives
+import Store
+import Testing
+
+@testable import NodeRuntime
+
+/// A log whose entry number `n` sets the key `n` to `label`, at second `n` after `start`.
+private struct History {
+    var label: String
+    var writer: UInt64?
+    var identity: HistoryID?
+    var term: UInt64 = 1
+    var start: Int64 = 0
+    var node = "n1"
+
+    func time(_ index: UInt64) -> WallTime {
+        WallTime(milliseconds: 1_800_000_000_000 + (start + Int64(index)) * 1_000)
+    }
+
+    func entry(_ index: UInt64) -> Entry {
+        let command = Command(
+            requestID: RequestID(high: 1, low: index), time: time(index),
+            operation: .put(
+                key: Array("\(index)".utf8), value: Array(label.utf8), guard: nil, returnPrevious: false))
+        return Entry(index: LogIndex(index), term: Term(term), kind: .command, payload: command.encode())
+    }
+
+    func state(_ last: UInt64) -> Keyspace {
+        var keyspace = Keyspace()
+        for entry in (1...last).map(entry) {
+            _ = keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
+        }
+        return keyspace
+    }
+
+    func name(_ content: BackupFileName.Content, at index: UInt64) -> BackupFileName {
+        BackupFileName(time: time(index), tag: identity?.rawValue ?? writer, content, node: node)
+    }
+
+    /// Without a writer, the file has the format of an earlier release.
+    func file(_ range: ClosedRange<UInt64>, base: UInt64 = 2) throws -> IncrementalFile {
+        let id = BaseID(try checkpoint(state(base)).header)
+        let origin = writer.map {
+            IncrementalFile.Origin(
+                writer: $0, history: identity, base: id, previous: .init(entry(range.lowerBound - 1)))
+        }
+        return IncrementalFile(
+            header: .init(cluster: ClusterID(7), until: time(range.upperBound), origin: origin),
+            entries: range.map(entry))
+    }
+}
+
+private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header: CheckpointHeader) {
+    var (writer, reader) = (CheckpointWriter(keyspace, cluster: ClusterID(7)), CheckpointReader())
+    var bytes: [UInt8] = []
+    while let chunk = writer.next() { bytes += chunk }
+    try reader.receive(bytes)
+    return (bytes, try #require(reader.header))
+}
+
+@Suite struct IncrementalBackupTests {
+    private let directory: TemporaryDirectory
+    private let ours = History(label: "ours", writer: 1)
+
+    init() throws { directory = try TemporaryDirectory() }
+
+    private func store(_ bytes: [UInt8], as name: BackupFileName) throws {
+        try Files.open("\(directory.path)/\(name.text)", .createOrUpdate).write(bytes, at: 0)
+    }
+
+    @discardableResult
+    private func write(_ history: History, _ range: ClosedRange<UInt64>, base: UInt64 = 2) throws
+        -> BackupFileName
+    {
+        let name = history.name(
+            .changes(first: range.lowerBound, last: range.upperBound), at: range.upperBound)
+        try store(try history.file(range, base: base).encode(), as: name)
+        return name
+    }
+
+    /// Replays from the backup at `base`: "valid" if that gives the history's own state, else the error.
+    private func replay(
+        _ history: History, from base: UInt64 = 2, to last: UInt64, at time: WallTime? = nil,
+        isRenamed: Bool = false
+    ) throws -> String {
+        var keyspace = history.state(base)
+        var replay = IncrementalReplay(
+            after: try checkpoint(keyspace).header, of: history.identity,
+            named: isRenamed ? nil : history.name(.full(index: base, term: history.term), at: base),
+            in: directory.path, until: time ?? history.time(last))
+        do { try replay.run(on: &keyspace) } catch StartError.failure(let reason) { return reason }
+        return keyspace.digest == history.state(last).digest ? "valid" : "mixed"
+    }
+
+    @Test(arguments: [nil, 1] as [UInt64?])
+    func `a file of changes is read as it was written, or not at all`(writer: UInt64?) throws {
+        let file = try History(label: "a", writer: writer, identity: HistoryID(.max)).file(5...6)
+        let bytes = file.encode()
+        let read = try IncrementalFile(decoding: bytes)
+        #expect(read.header == file.header && read.entries == file.entries)
+        for index in bytes.indices {
+            var damaged = bytes
+            damaged[index] ^= 4
+            #expect(throws: ByteReaderError.self) { _ = try IncrementalFile(decoding: damaged) }
+            #expect(throws: ByteReaderError.self) {
+                _ = try IncrementalFile(decoding: Array(bytes[..<index]))
+            }
+        }
+    }
+
+    @Test(arguments: [false, true])
+    func `files of another history with the same indexes are never applied`(isRenamed: Bool) throws {
+        let other = History(label: "other", writer: 2, start: -1)
+        try write(other, 3...9)
+        try write(ours, 3...4)
+        try write(ours, 5...6)
+        try write(other, 7...12)
+        #expect(try replay(ours, to: 5, isRenamed: isRenamed) == "valid")
+        #expect(try replay(other, to: 11, isRenamed: isRenamed) == "valid")
+        #expect(try replay(ours, to: 8, isRenamed: isRenamed).contains("2 incremental files"))
+    }
+
+    @Test func `a backup that was taken by hand where a file ends is recognised`() throws {
+        try write(ours, 3...4)
+        try write(ours, 5...8)
+        #expect(try replay(ours, from: 4, to: 7, isRenamed: true) == "valid")
+    }
+
+    @Test func `a backup that was taken by hand is recognised by its last change`() throws {
+        try write(History(label: "other", writer: 2, start: -1), 3...9)
+        try write(ours, 3...6)
+        try write(ours, 7...9)
+        #expect(try replay(ours, from: 4, to: 8, isRenamed: true) == "valid")
+    }
+
+    @Test func `files of all nodes of one history complete each other`() throws {
+        let first = History(label: "ours", writer: 1, identity: HistoryID(9))
+        try write(first, 3...4)
+        try write(History(label: "ours", writer: 2, identity: HistoryID(9), node: "n2"), 4...8)
+        try write(History(label: "other", writer: 3, identity: HistoryID(8), start: -1), 3...8)
+        #expect(try replay(first, to: 7, isRenamed: true) == "valid")
+        // The backup was written before the history had an ID.
+        #expect(try replay(ours, to: 7) == "valid")
+    }
+
+    @Test func `a copied data directory that went its own way is detected`() throws {
+        try write(ours, 3...4)
+        try write(History(label: "fork", writer: 1, start: 10), 5...6)
+        #expect(try replay(ours, to: 4) == "valid")
+        #expect(try replay(ours, to: 16).contains("different histories"))
+    }
+
+    @Test func `a missing or damaged file is named, and is not skipped`() throws {
+        try write(ours, 3...4)
+        try write(ours, 7...8)
+        #expect(try replay(ours, to: 8).contains("the file with entry 5 is missing"))
+        let name = try write(ours, 5...6)
+        try Files.open("\(directory.path)/\(name.text)", .update).write([0xff], at: 90)
+        #expect(try replay(ours, to: 8).contains("\(name.text) is damaged"))
+        #expect(try replay(ours, to: 4) == "valid")
+    }
+
+    @Test func `files of earlier releases are applied, unless they contradict each other`() throws {
+        let old = History(label: "old")
+        try write(old, 3...4)
+        try write(old, 5...8)
+        #expect(try replay(old, to: 7) == "valid")
+        #expect(try replay(History(label: "old", writer: 1), to: 7).contains("its incremental files end at"))
+        try write(History(label: "restored", term: 2, start: 20), 6...12)
+        #expect(try replay(old, to: 7) == "valid")
+        #expect(try replay(old, to: 30).contains("different histories"))
+    }
+
+    @Test func `files that an earlier release wrote after a restore are left out`() throws {
+        let (old, restored) = (History(label: "old"), History(label: "restored", term: 2, start: 20))
+        try write(old, 3...4)
+        var state = restored.state(4)
+        state.beginNewHistory(maxLevel: .members)
+        try store(try checkpoint(state).bytes, as: restored.name(.full(index: 4, term: 2), at: 4))
+        try write(restored, 5...8)
+        #expect(try replay(old, to: 27).contains("belong to another history"))
+    }
+}

@@ -1,0 +1,62 @@
+import Primitives
+import Testing
+
+@testable import Consensus
+@testable import NodeRuntime
+
+/// Tests the detection of lagging replicas, by the leader and from peers' reports.
+@Suite struct ReplicaLagMonitorTests {
+    private let second = NodeID(2)
+    private let third = NodeID(3)
+
+    private func peer(_ id: NodeID, has match: UInt64, _ state: PeerView.State = .replicate) -> PeerView {
+        PeerView(
+            id: id, isLearner: false, match: LogIndex(match), next: LogIndex(match + 1), state: state,
+            appendsInFlight: 0, lastContact: .zero)
+    }
+
+    @Test func `who keeps a second behind is not behind, who falls back is`() {
+        var watch = ReplicaLagMonitor()
+        for tenth in 0..<100 {
+            let now = Instant.zero + .milliseconds(100 * tenth)
+            let commit = UInt64(10 * tenth + 10)
+            // One peer stays a second behind the commit index; the other stops advancing.
+            let peers = [
+                peer(second, has: commit > 100 ? commit - 100 : 10), peer(third, has: min(commit, 100)),
+            ]
+            watch.update(at: peers, commit: LogIndex(commit), now: now)
+            #expect(!watch.lagging.contains(second))
+            if tenth < 28 || tenth > 31 {
+                #expect(watch.lagging.contains(third) == (tenth > 30), "after \(tenth) tenths")
+            }
+        }
+        let age = watch.age(of: peer(third, has: 100), commit: LogIndex(1000), now: .zero + .seconds(10))
+        #expect(age.map { $0 > .seconds(8) && $0 < .seconds(10) } == true)
+    }
+
+    @Test func `a new leader takes for behind who lacks something, until that has reached it once`() {
+        var watch = ReplicaLagMonitor()
+        watch.update(at: [peer(second, has: 10), peer(third, has: 0)], commit: LogIndex(10), now: .zero)
+        #expect(watch.lagging == [third])
+        watch.update(at: [peer(second, has: 10), peer(third, has: 10)], commit: LogIndex(10), now: .zero)
+        #expect(watch.lagging.isEmpty)
+        watch.update(at: [peer(third, has: 10, .snapshot)], commit: LogIndex(10), now: .zero)
+        #expect(watch.lagging == [third])
+        watch.update(at: [], commit: LogIndex(10), now: .zero)
+        #expect(watch.lagging.isEmpty, "who does not lead does not know")
+    }
+
+    @Test func `what is told is heard, beside other things, for a while`() {
+        var watch = ReplicaLagMonitor()
+        let pressure = ResourcePressure(kind: .disk, node: "n2", current: 1, threshold: 2)
+        let query = Array("\(pressure.query)&\(ReplicaLagMonitor.queryParameter(for: [third, second]))".utf8)
+        #expect(ResourcePressure(query: query) == pressure)
+        watch.recordReport(query, from: second, at: .zero)
+        #expect(watch.reportedLagging(at: .zero + .seconds(1)) == [second, third])
+        #expect(watch.reportedLagging(at: .zero + .seconds(3)).isEmpty)
+        watch.recordReport(Array("behind=x,,4294967296000000000000,3".utf8), from: second, at: .zero)
+        #expect(watch.reportedLagging(at: .zero) == [third])
+        watch.recordReport([], from: second, at: .zero)
+        #expect(watch.reportedLagging(at: .zero).isEmpty)
+    }
+}

@@ -1,0 +1,56 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+@Suite struct RoomTests {
+    private static let put = Transaction.Step.put(key: [1], value: [2], returnPrevious: false)
+    private static let delete = Transaction.Step.delete(key: [1], returnPrevious: false)
+
+    @Test(arguments: [
+        (Operation.put(key: [1], value: [2], guard: nil, returnPrevious: false), true),
+        (.increment(key: [1], by: 1), true),
+        (.delete(key: [1], guard: nil, returnPrevious: false, mustExist: false), false),
+        (.deleteRange(.all), false), (.compact(Revision(3)), false),
+        (.transaction(Transaction(then: [delete])), false),
+        (.transaction(Transaction(then: [delete], otherwise: [put])), true),
+        (.transaction(Transaction(then: [.transaction(Transaction(then: [put]))])), true),
+        (.act(GrantLease(LeaseSettings(timeToLive: 1_000))), true),
+        (.act(RenewLease(id: "a", timeToLive: nil)), false),
+        (.act(RevokeLease(id: "a")), false), (.coordinate(.queue(.purge("q"))), false),
+        (.fenced([Fence(LockID(.lock, "l"), token: 1)], .deleteRange(.all)), false),
+    ])
+    func `what frees room or keeps something alive needs none`(_ operation: Operation, _ consumesSpace: Bool)
+    {
+        #expect(operation.consumesSpace == consumesSpace)
+        let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
+        #expect(Command.consumesSpace(encoded: command.encode()) == consumesSpace)
+    }
+
+    @Test func `commands that do nothing free what was compacted, and change nothing else`() {
+        var keyspace = Keyspace()
+        for number in 0..<100 { keyspace.put("k\(number)", "value") }
+        keyspace.apply(.deleteRange(.all))
+        #expect(!keyspace.hasHistoryToFree(at: keyspace.lastTime))
+        #expect(keyspace.middleOfHistory == Revision(102))
+        keyspace.apply(.compact(keyspace.revision))
+        let revision = keyspace.revision
+        var commands = 0
+        while keyspace.hasHistoryToFree(at: keyspace.lastTime) {
+            keyspace.apply(.compact(.zero))
+            commands += 1
+        }
+        #expect(commands == 49)
+        #expect(keyspace.historyBytes == 0 && keyspace.changeCount == 0 && keyspace.middleOfHistory == nil)
+        #expect(keyspace.revision == revision && keyspace.compactRevision == revision)
+    }
+
+    @Test func `history that has grown too old is to be freed`() {
+        var limits = Limits()
+        limits.minimumRevisions = 1
+        var keyspace = Keyspace(limits: limits)
+        for _ in 0..<3 { keyspace.put("a", "b", time: 1_000) }
+        #expect(!keyspace.hasHistoryToFree(at: WallTime(milliseconds: 300_999)))
+        #expect(keyspace.hasHistoryToFree(at: WallTime(milliseconds: 301_000)))
+    }
+}
