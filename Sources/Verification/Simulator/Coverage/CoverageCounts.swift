@@ -94,7 +94,8 @@ extension CoverageTotals {
         var lines = ["rare states in \(total) runs: hits, runs with a hit, name, description"]
         for mark in seen {
             lines.append(
-                "\(padded(hits[mark.rawValue], 10)) \(padded(runs[mark.rawValue], 8))  \(mark): \(mark.summary)"
+                "\(padded(hits[mark.rawValue], 10)) \(padded(runs[mark.rawValue], 8))  "
+                    + "\(mark): \(mark.summary)"
             )
         }
         let missing = missing(fewerThan: 1, in: profile)

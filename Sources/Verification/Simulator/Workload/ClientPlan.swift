@@ -26,7 +26,8 @@ public struct ClientPlan: Sendable, CustomStringConvertible {
     /// A one-line description.
     public var description: String {
         "c\(number): "
-            + "\(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")\(prefersLeader ? " or the leader" : ""), "
+            + "\(home.map { "n\($0 + 1)" } ?? "any node")\(failsOver ? "" : " only")"
+            + "\(prefersLeader ? " or the leader" : ""), "
             + "\(readPercent) % reads, think time \(thinkTime.milliseconds) ms, timeout "
             + "\(timeout.milliseconds) ms\(gracePeriod < .zero ? " (impatient)" : "")"
     }
