@@ -37,7 +37,7 @@ struct ReplicaHarness {
             limits: limits, now: now)
     }
 
-    // MARK: Turns
+    // MARK: Event loop
 
     /// Runs a turn with these events and returns its effects.
     @discardableResult

@@ -61,7 +61,7 @@ struct BenchCommand: ParsableCommand {
         @Flag(help: "Use etcd's v3 JSON API (/v3/kv/put and /v3/kv/range).") var etcd = false
         @Option(
             help: ArgumentHelp(
-                "The local server processes whose CPU time is measured.", valueName: "pid,…"))
+                "The process IDs of local servers whose CPU time is measured.", valueName: "pid,…"))
         var pids: String?
     }
 
@@ -123,7 +123,7 @@ struct BenchCommand: ParsableCommand {
         if let failed {
             throw CommandFailure(
                 .unavailable,
-                "no \(failed.operation.rawValue) succeeded: \(failed.firstError ?? "no response")"
+                "no \(failed.operation.rawValue) request succeeded: \(failed.firstError ?? "no response")"
             )
         }
     }
@@ -140,7 +140,10 @@ struct BenchCommand: ParsableCommand {
             }
             if result.clientLoad > 0.9 {
                 Terminal.line(
-                    "\(result.operation.rawValue): the load generator was CPU-bound; the server may be faster"
+                    """
+                    \(result.operation.rawValue): the load generator was CPU-bound, so the server may be \
+                    faster than measured
+                    """
                 )
             }
         }

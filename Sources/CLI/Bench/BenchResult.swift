@@ -126,7 +126,8 @@ struct CPUTimeSampler {
         sampleIfDue(at: now)
         guard let first else { return }
         let last = self.last ?? reading()
-        // The window decides which requests count; the samples may be taken slightly late.
+        // The elapsed time is the window's length, because only requests in the window count. The CPU samples
+        // may be taken slightly later.
         result.elapsed = window.upperBound - window.lowerBound
         if !pids.isEmpty { result.serverTime = last.server - first.server }
         result.clientTime = last.client - first.client

@@ -61,7 +61,7 @@ struct BenchRun: ~Copyable {
     private var reopenAt = Instant.zero
     private var buffer = [UInt8](repeating: 0, count: 256 << 10)
 
-    // The current measurement.
+    // The state of the measurement that is in progress.
     private var result: BenchResult
     private var schedule: RequestSchedule
     private var window: Range<Instant>
@@ -155,9 +155,9 @@ struct BenchRun: ~Copyable {
         progress.show("\(operation):", count, "requests", until: window.upperBound)
     }
 
-    /// Whether there is nothing left to send. With a fixed rate, requests scheduled inside the window are
-    /// still sent and counted after it, for up to one request timeout: dropping them would hide the stall
-    /// that delayed them.
+    /// Whether there is nothing left to send. With a fixed rate, requests scheduled inside the measurement
+    /// window are still sent and counted for up to one request timeout after the window ends. Dropping them
+    /// would hide the stall that delayed them.
     private func isFinished(_ now: Instant) -> Bool {
         if let loading { return loading == workload.keys || now >= window.upperBound }
         return now >= window.upperBound && schedule.next(now) == nil
@@ -260,8 +260,8 @@ struct BenchRun: ~Copyable {
         }
     }
 
-    /// A closed loop counts the requests that completed inside the window; a fixed rate, those scheduled
-    /// inside it.
+    /// Whether a request counts towards the measurement. Without a fixed rate, it must have completed inside
+    /// the measurement window. With a fixed rate, it must have been scheduled inside the window.
     private func isInWindow(startedAt: Instant, at now: Instant) -> Bool {
         loading != nil || window.contains(schedule.isFixed ? startedAt : now)
     }
@@ -302,7 +302,7 @@ struct BenchRun: ~Copyable {
             idle.append(index)
         }
         // No target is reachable. With a fixed rate, the scheduled requests keep waiting.
-        result.recordError("cannot connect")
+        result.recordError("cannot connect to any endpoint")
         reopenAt = now + .milliseconds(20)
     }
 

@@ -10,7 +10,7 @@ import TLS
 /// The trusted CAs and the client certificate that the environment specifies.
 final class BenchTLSContext {
     fileprivate let pointer: OpaquePointer
-    /// Called by OpenSSL during handshakes.
+    /// The certificate checks that OpenSSL calls during handshakes.
     private let trust: OutboundTLS
 
     init(_ environment: Environment) throws(CommandFailure) {
@@ -55,7 +55,8 @@ final class BenchTLSSession {
         self.pointer = pointer
         var isReady = SSL_set_fd(pointer, socket) == 1
         if X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(pointer), host) != 1 {
-            // SSL_set_tlsext_host_name is a macro. It copies the name.
+            // Sets the server name (SNI). This is the expansion of the macro SSL_set_tlsext_host_name, which
+            // Swift can't call. OpenSSL copies the name.
             let named = host.withCString { name in
                 SSL_ctrl(pointer, SSL_CTRL_SET_TLSEXT_HOSTNAME, 0, UnsafeMutableRawPointer(mutating: name))
             }
@@ -92,7 +93,8 @@ final class BenchTLSSession {
         transfer(SSL_write(pointer, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
-    /// Reads one record, for which the buffer must have space. Later ones stay in the socket for the poller.
+    /// Reads one TLS record; the buffer must be large enough for it. Later records stay in the socket, so
+    /// that the poller reports them.
     func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
         transfer(SSL_read(pointer, buffer.baseAddress, Int32(clamping: buffer.count)))
     }
@@ -111,7 +113,7 @@ final class BenchTLSSession {
 private func lastTLSError() -> String {
     defer { ERR_clear_error() }
     if ERR_reason_error_string(ERR_peek_error()).map({ String(cString: $0) }) == "no start line" {
-        return "it is not PEM, or is saved as UTF-16"
+        return "the file is not PEM, or is saved as UTF-16"
     }
     return ERR_reason_error_string(ERR_peek_last_error()).map { String(cString: $0) } ?? "connection closed"
 }

@@ -20,7 +20,7 @@ struct LinkBenchmark: Sendable {
     /// Whether datagrams carry an authentication tag instead of a checksum.
     var isAuthenticated = false
 
-    /// The statistics of one end.
+    /// The statistics of one end of the link.
     struct Stats: Sendable {
         var messages = 0
         /// The number of sends that were rejected because the link was full.
@@ -152,7 +152,7 @@ struct LinkBenchmarkPeer: ~Copyable, Sendable {
                 content, kind: 1, on: benchmark.guarantee, expires: now + .seconds(60), at: now)
             guard number != nil else {
                 stats.rejected += 1
-                // An acknowledgement will free space.
+                // The link's send buffer is full. Wait for an acknowledgement, which frees space in it.
                 return .never
             }
             stats.messages += 1

@@ -11,7 +11,7 @@ import Telemetry
 struct LinksBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "links",
-        abstract: "Measure a link's throughput, latency and CPU cost.",
+        abstract: "Measure the throughput, latency and CPU cost of the UDP link protocol that nodes use.",
         discussion: """
             Sends UDP messages between two threads over the loopback interface, using the same link \
             protocol as the nodes. No server is needed. With --rate, messages follow a fixed schedule and \

@@ -8,7 +8,7 @@ import Primitives
 import Synchronization
 import Telemetry
 
-/// Benchmarks messaging between two participants, using only the HTTP API.
+/// Benchmarks messaging between two participants (named clients with an inbox), using only the HTTP API.
 struct MessagesBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "messages",
@@ -25,8 +25,8 @@ struct MessagesBench: ParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "The sender's node first, the receiver's last. Environment: PARLEY_ENDPOINTS. "
-                + "(default: http://127.0.0.1:7071)",
+            "The node URLs: the sender uses the first, and the receiver the last. Environment: "
+                + "PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)",
             valueName: "url,…"))
     var endpoints: String?
     @Option(
@@ -39,7 +39,7 @@ struct MessagesBench: ParsableCommand {
         .seconds(5))
     @Option(
         help: ArgumentHelp(
-            "The local server processes whose CPU time is measured.", valueName: "pid,…"))
+            "The process IDs of local servers whose CPU time is measured.", valueName: "pid,…"))
     var pids: String?
     @Flag(help: "Print one JSON object.") var json = false
 
@@ -217,7 +217,7 @@ private struct InboxReader: ~Copyable, Sendable {
                 stats.received += times.count
                 for time in times { stats.latency.record(UInt64(max(0, now.nanoseconds - time))) }
                 guard let expected = stats.expected else { return false }
-                // After a second without messages, the rest count as lost.
+                // After a second without messages, those not yet received count as lost.
                 return stats.received >= expected || times.isEmpty
             }
             if isOver { return }

@@ -1,6 +1,6 @@
-// Closed loop and fixed rate. With a fixed rate, a request is due at its time whether or not the server keeps
-// up, and its latency counts from then: a stall is charged to every request that it delays (Tene, "How NOT to
-// Measure Latency").
+// Schedules requests either in a closed loop (each follows the previous response) or at a fixed rate. At a
+// fixed rate, latency is measured from the scheduled time even if the server falls behind, so a stall counts
+// against every request that it delays (Tene, "How NOT to Measure Latency").
 
 import Primitives
 

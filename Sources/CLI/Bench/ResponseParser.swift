@@ -47,7 +47,7 @@ struct ResponseParser {
             case .chunkSize: problem = feedChunkSize(&rest)
             case .chunkData(let remaining): problem = feedChunkData(&rest, remaining)
             case .trailers: problem = feedTrailer(&rest)
-            case .done: problem = "bytes after the end of the response"
+            case .done: problem = "unexpected bytes after the end of the response"
             }
             if let problem { return .malformed(problem) }
         }
@@ -110,7 +110,9 @@ struct ResponseParser {
         case (true, _): state = .chunkSize
         case (false, let length?): state = length == 0 ? .done : .body(remaining: length)
         case (false, nil):
-            guard status == 204 || status == 304 else { return "a response without a length" }
+            guard status == 204 || status == 304 else {
+                return "the response has neither a Content-Length nor chunked encoding"
+            }
             state = .done
         }
         return nil

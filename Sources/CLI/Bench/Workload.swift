@@ -59,7 +59,8 @@ struct Workload {
             return encode(
                 Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8))
         }
-        // Random letters compress poorly, so no lower layer gains an unrealistic advantage.
+        // Values are random letters, which compress poorly, so that compression on the network or disk can't
+        // inflate the results.
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         values = (0..<16).map { _ in
             let value = (0..<valueSize).map { _ in letters[Int(generator.next(below: 64))] }

@@ -94,7 +94,8 @@ package struct Environment: Sendable {
         return value
     }
 
-    /// Whether a flag is given, or else its variable is true. Every boolean setting is read with this.
+    /// Returns true if the flag is given or its environment variable is true. All boolean settings are read
+    /// through this function.
     package func flag(_ isGiven: Bool, _ name: String) throws(CommandFailure) -> Bool {
         guard !isGiven, let text = self[name] else { return isGiven }
         switch text.trimmingWhitespace().lowercased() {

@@ -1,12 +1,12 @@
 package import ParleyClient
 
 /// The environment of a command that `parley` runs for the user. The command gets the endpoints and the
-/// credential from this process's flags, unless the environment names its own.
+/// credential from this process's flags, unless environment variables already specify them.
 package struct ChildEnvironment {
     /// The differences from this process's environment; nil removes a variable.
     package private(set) var changes: [String: String?] = [:]
 
-    /// `endpoints` are those of this process's client, and carry its credential.
+    /// `endpoints` are the endpoints of this process's client, including their credential.
     package init(
         _ variables: [(name: String, value: String)], fencingToken: UInt64? = nil, endpoints: [Endpoint],
         parent: Environment = .process
@@ -18,9 +18,10 @@ package struct ChildEnvironment {
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
-        // Scripts read a credential from PARLEY_TOKEN themselves, so only a fencing token replaces it.
+        // Scripts may read the credential from PARLEY_TOKEN directly, so that variable is overwritten only
+        // when there is a fencing token to pass.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
-            // Without a credential in the environment, this leaves the endpoint's own.
+            // If the environment has no credential, the endpoint keeps the credential that it already has.
             let authenticated = try? parent.authenticated([endpoints[0]], tokenFile: nil)
             if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
         }
@@ -31,7 +32,7 @@ package struct ChildEnvironment {
     }
 
     private mutating func pass(credentialOf endpoint: Endpoint, _ parent: Environment) {
-        // A file is passed by name, so that the command follows its rotation too.
+        // Pass a token file by its path, so that the command also sees a rotated token.
         let file = endpoint.tokenSource?.file
         let token = file == nil ? endpoint.token : nil
         set(CredentialVariable.file, file)

@@ -1,7 +1,8 @@
 package import Glibc
 package import Platform
 
-/// A child process with captured output. It detects this process's death by the end of its standard input.
+/// A child process whose output is captured. The child detects that its parent has died when its standard
+/// input is closed.
 package final class ChildProcess {
     package let pid: pid_t
     /// The child's standard output and error; non-blocking at both ends.
@@ -17,11 +18,12 @@ package final class ChildProcess {
         let input = try Pipe.make()
         let output = try Pipe.make()
         for number in [output.readEnd.number, output.writeEnd.number] {
-            // A node must never wait for this process to read its log: lines are dropped instead.
+            // A child node must never block until this process reads its log. With a non-blocking pipe, the
+            // node drops lines instead.
             try systemCall("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
         }
         let (reading, writing) = (input.readEnd.number, output.writeEnd.number)
-        // The environment may contain the library search path.
+        // Pass on the environment, because it may contain the library search path.
         pid = try Spawn.start(
             Spawn.executablePath(), ["parley"] + arguments, environment: Spawn.inheritedEnvironment()
         ) { actions in

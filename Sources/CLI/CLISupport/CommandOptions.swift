@@ -28,11 +28,12 @@ package struct CommandOption {
     }
 }
 
-/// Finds repeated options, of which the parser silently keeps the last value.
+/// Finds options that are given more than once, for which the parser silently keeps only the last value.
 ///
-/// That value still wins, since scripts override their defaults that way; lists are no exception.
+/// A repetition causes a warning, not an error, because scripts repeat an option to override their defaults.
+/// This also applies to options that take a comma-separated list.
 package enum RepeatedOptions {
-    /// `options` is called only if a name occurs twice.
+    /// Returns a warning for each repeated option. `options` is called only if an option name occurs twice.
     package static func warnings(for arguments: [String], options: () -> [CommandOption]) -> [String] {
         let repeated = Dictionary(grouping: occurrences(in: arguments), by: \.name).filter {
             $0.value.count > 1
@@ -46,8 +47,8 @@ package enum RepeatedOptions {
         }
     }
 
-    /// The parser never accepts an argument that starts with two dashes as a value. Arguments after `--` are
-    /// not options.
+    /// Returns the options in `arguments`. Any argument before `--` that starts with two dashes is an option,
+    /// because the parser never accepts it as a value.
     private static func occurrences(in arguments: [String]) -> [(name: String, value: String)] {
         let argv = arguments.prefix { $0 != "--" }
         return argv.indices.filter { argv[$0].hasPrefix("--") }.compactMap { index in

@@ -11,9 +11,11 @@ import Synchronization
 package enum CredentialVariable {
     package static let token = "PARLEY_AUTH_TOKEN"
     package static let file = "PARLEY_TOKEN_FILE"
-    /// The older name of both the credential and the fencing token. A number is a fencing token.
+    /// The legacy variable, which may hold either a credential or a fencing token. A numeric value is a
+    /// fencing token.
     package static let legacy = "PARLEY_TOKEN"
-    /// Set if a parent `parley` filled in ``token``, which then ranks below what the script sets itself.
+    /// Set if a parent `parley` process set the ``token`` variable. Credential variables that the script sets
+    /// itself then take precedence over ``token``.
     package static let inherited = "PARLEY_AUTH_INHERITED"
 }
 
@@ -37,7 +39,8 @@ extension Environment {
         return self[CredentialVariable.inherited] == nil ? primary ?? others : others ?? primary
     }
 
-    /// A warning if the two names hold different credentials: the older one may have been meant.
+    /// A warning if `PARLEY_AUTH_TOKEN` and `PARLEY_TOKEN` hold different credentials, because the user may
+    /// have meant the ignored `PARLEY_TOKEN`.
     package var credentialConflict: String? {
         guard credentialVariable == CredentialVariable.token, let legacyToken,
             legacyToken != self[CredentialVariable.token]
@@ -60,10 +63,12 @@ extension Environment {
 }
 
 enum TokenFile {
-    /// A pipe can be read only once, and a command may create several clients.
+    /// Caches the tokens read from pipes, by path: a pipe can be read only once, but a command may create
+    /// several clients.
     private static let pipes = Mutex<[String: TokenSource]>([:])
 
-    /// A source that follows the file, or keeps the first token of a pipe or a descriptor.
+    /// Returns a token source for the path. A regular file is read again when it changes; a pipe or a
+    /// descriptor is read only once.
     static func source(_ path: String) throws(CommandFailure) -> TokenSource {
         var status = stat()
         let isDescriptor = path == "/dev/stdin" || path.hasPrefix("/dev/fd/") || path.hasPrefix("/proc/self/")

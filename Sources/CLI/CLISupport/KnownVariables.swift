@@ -21,7 +21,7 @@ package enum KnownVariables {
     private static let prefix = "PARLEY_"
 
     /// Returns a warning for each unknown variable among the `NAME=value` lines. Values may be secrets, and
-    /// are not shown. `nodeOptions` is called only if there are variables that no client knows.
+    /// are not shown. `nodeOptions` is called only if some variable is not a client setting.
     package static func warnings(for lines: [String], nodeOptions: () -> [CommandOption]) -> [String] {
         let candidates = lines.compactMap { line -> String? in
             // An environment file saved on Windows has a byte order mark before its first name.
@@ -39,7 +39,8 @@ package enum KnownVariables {
                 name.drop { $0 == "\u{feff}" }.uppercased().map { "-. ".contains($0) ? "_" : $0 })
             guard normalized.hasPrefix(prefix) else { return nil }
             let match = suggestion(for: normalized, among: settings)
-            // `parley_dir` is more likely a variable of a script.
+            // Don't warn about a name that has no `PARLEY_` prefix and resembles no setting: it is probably a
+            // script's own variable.
             guard match != nil || name.hasPrefix(prefix) else { return nil }
             return "the environment variable \(Terminal.printable(Array(name.utf8))) is unknown and ignored"
                 + (match.map { "; did you mean \($0)?" } ?? "")
@@ -49,7 +50,8 @@ package enum KnownVariables {
     private static func suggestion(for name: String, among settings: [String]) -> String? {
         let arguments = name.split(separator: "_").dropFirst()
         if arguments == ["PORT"] { return "PARLEY_LISTEN" }
-        // The same words, or one more or fewer: PARLEY_CLUSTER_KEY, PARLEY_TLS_CERT_FILE.
+        // Find settings whose name has the same words, or one word more or fewer. This catches
+        // PARLEY_CLUSTER_KEY and PARLEY_TLS_CERT_FILE.
         let similar = settings.filter { setting in
             let other = setting.split(separator: "_").dropFirst()
             return Set(other) == Set(arguments.filter { $0 != "FILE" && $0 != "PATH" }) || other == arguments

@@ -2,12 +2,14 @@
 package struct Password {
     /// The password without a byte order mark or carriage return. Spaces are significant.
     package let text: String
-    /// The unmodified line, if it differs from `text`. Earlier releases set passwords that way.
+    /// The unmodified line, if it differs from `text`. Earlier releases used the unmodified line as the
+    /// password.
     package let verbatim: String?
 
     /// `line` does not include the line feed.
     package init(line: [UInt8]) throws(CommandFailure) {
-        // A line feed byte may be half of a UTF-16 character, so the line may be incomplete.
+        // Reject UTF-16: one byte of a UTF-16 character can equal a line feed, so the line may have been cut
+        // short.
         guard !line.starts(with: [0xff, 0xfe]), !line.starts(with: [0xfe, 0xff]), !line.contains(0) else {
             throw .usage("the password on standard input is UTF-16 or binary: save it as UTF-8")
         }

@@ -1,5 +1,6 @@
 // A command that runs under a lock or lease must stop when this program is killed, but a killed program can't
-// clean up. A helper process does that instead. It detects the death when the kernel closes a pipe.
+// clean up. A helper process stops the command instead. The helper detects this program's death when the
+// kernel closes the pipe between them.
 
 package import Glibc
 package import Platform
@@ -25,11 +26,11 @@ package final class ProcessReaper: Sendable {
     private let pipeToReaper: Descriptor
     private let marker: String
     private let count = Mutex<Int32>(0)
-    /// The pipe on which the reaper reports that it is ready; -1 once it has.
+    /// The pipe on which the reaper reports that it is ready; -1 after that report has been read.
     private let readiness: Mutex<Int32>
 
-    /// Starts the reaper without waiting until it is ready, so calling this early shortens the first
-    /// command's wait. Call it before other threads start processes.
+    /// Starts the reaper without waiting until it is ready. Call this early, so that the first command waits
+    /// less for the reaper, and before other threads start processes.
     package init() throws(SystemError) {
         marker = hexadecimal(UInt64.random(in: .min ... .max), digits: 16)
         let pipe = try Pipe.make()
@@ -55,7 +56,7 @@ package final class ProcessReaper: Sendable {
     }
 
     /// Returns an ID for a command that is about to start, and the marker for its environment. Waits until
-    /// the reaper is ready, so that no command runs without it.
+    /// the reaper is ready, so that no command runs unsupervised.
     package func registerCommand() throws(SystemError) -> (number: Int32, mark: String) {
         try readiness.withLock { end throws(SystemError) in
             guard end >= 0 else { return }

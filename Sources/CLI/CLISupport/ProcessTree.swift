@@ -2,8 +2,9 @@ package import Glibc
 import Platform
 import Primitives
 
-/// The descendants of some commands. They are found by parent process, by process group, and by a marker in
-/// the environment, which also identifies processes that have left both.
+/// The descendant processes of some commands. Descendants are found by parent process, by process group, and
+/// by a marker in their environment. The marker also finds processes whose parent and process group have
+/// changed.
 package struct ProcessTree {
     /// The environment variable with the markers of all commands that a process descends from.
     package static let variable = "PARLEY_RUN"

@@ -12,14 +12,16 @@ package protocol AcceptsRawBytes {}
 
 /// A command with a log of its own, where warnings about its settings belong.
 package protocol LogsWarnings {
-    /// Runs the command. It removes the warnings that it has logged; the others are printed when it ends.
+    /// Runs the command. The command removes from `warnings` the ones that it has logged; the remaining ones
+    /// are printed when it ends.
     func run(warnings: inout [String]) throws
 }
 
 package enum Program {
-    /// Runs the command that this process was started with, then exits. If the exit code is a verdict, the
-    /// command continues even after its output is closed. `node` is the command whose options are also
-    /// environment variables; with it, unknown variables are reported.
+    /// Runs the command that this process was started with, then exits. With `isVerdict`, the exit code is
+    /// the result of a check, so the command continues even after its output is closed. `node` is the command
+    /// whose options can also be set as environment variables; if it is given, unknown variables are
+    /// reported.
     package static func main(
         _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false
     ) -> Never {
@@ -61,7 +63,8 @@ package enum Program {
             {
                 throw CommandFailure.usage("\"\(Terminal.printable(argument.rawBytes))\" is not UTF-8")
             }
-            // A hidden command is started by another one, which has warned already.
+            // A hidden subcommand is only started by another parley command, which has already printed the
+            // warnings.
             var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated : []
             func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
             if let command = command as? any LogsWarnings {
@@ -115,7 +118,8 @@ package enum Program {
         command.configuration.subcommands + command.configuration.groupedSubcommands.flatMap(\.subcommands)
     }
 
-    /// Returns the selected command, and the next argument if it should have been one of its subcommands.
+    /// Returns the command that the arguments select. Also returns the next argument if a subcommand name was
+    /// expected there but is unknown.
     private static func find(
         _ arguments: [String], below root: any ParsableCommand.Type
     ) -> (command: any ParsableCommand.Type, unknown: String?) {

@@ -185,7 +185,8 @@ enum StatusLine {
     }
 
     private static var columns: Int {
-        // The fields of `winsize`, a type that Swift may attribute to another C module than Glibc.
+        // A tuple with the layout of `winsize`. That type is avoided because Swift may import it from a C
+        // module other than Glibc.
         var size: (rows: UInt16, columns: UInt16, width: UInt16, height: UInt16) = (0, 0, 0, 0)
         let isKnown = withUnsafeMutablePointer(to: &size) { ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), $0) == 0 }
         return isKnown && size.columns > 0 ? Int(size.columns) : 80
@@ -204,8 +205,8 @@ enum StatusLine {
             signal(number, SIG_DFL)
             raise(number)
         }
-        // SIG_IGN is the address 1, which is only compared. If the parent process ignored SIGINT, keep
-        // ignoring it.
+        // If the parent process ignored SIGINT, keep ignoring it. The cast is safe: the handler is only
+        // compared with SIG_IGN, which is the address 1.
         if unsafeBitCast(before, to: Int.self) == 1 { signal(SIGINT, SIG_IGN) }
     }
 }

@@ -36,8 +36,9 @@ package enum TerminationStatus: Equatable {
 
 /// Starts processes with `posix_spawn`, with no signal blocked.
 package enum Spawn {
-    /// Starts a program. A name without a slash is looked up in `PATH` if `searchesPath` is set. With its own
-    /// process group, Ctrl-C on the terminal does not reach it. `connect` sets up its file descriptors.
+    /// Starts a program. A name without a slash is looked up in `PATH` if `searchesPath` is set. If the
+    /// program gets its own process group, Ctrl-C on the terminal does not reach it. `connect` sets up its
+    /// file descriptors.
     package static func start(
         _ program: String, _ argv: [String], environment: [String], searchesPath: Bool = false,
         hasOwnGroup: Bool = true, connect: (inout posix_spawn_file_actions_t) -> Void = { _ in }

@@ -7,7 +7,7 @@ package import Platform
 package enum Terminal {
     /// Whether the program continues after its standard output is closed, because its exit code is the
     /// result.
-    // Set before any other thread starts.
+    // Safe without a lock: the variable is set before any other thread starts.
     nonisolated(unsafe) static var continuesOnBrokenPipe = false
 
     /// Writes all of the text, as ``write(_:to:)-([UInt8],_)`` does.
@@ -16,7 +16,8 @@ package enum Terminal {
     }
 
     /// Writes all of the bytes. A failed write to standard output exits the program, so that truncated output
-    /// is not mistaken for complete: with an error, or silently if the reader has closed the pipe.
+    /// is not mistaken for complete. The exit is silent if the reader has closed the pipe; otherwise an error
+    /// is printed.
     package static func write(_ bytes: [UInt8], to descriptor: Int32 = STDOUT_FILENO) {
         do throws(SystemError) {
             try writeAll(bytes, to: descriptor)

@@ -28,7 +28,7 @@ package enum PrivateFile {
 }
 
 /// A file that is written under a temporary name and renamed when complete. Pipes and devices are written
-/// directly. It holds stored data, so other users cannot read it.
+/// directly. The file holds cluster data, so it is not readable by other users.
 package struct OutputFile: ~Copyable {
     private let path: String
     private let descriptor: Descriptor
@@ -52,7 +52,8 @@ package struct OutputFile: ~Copyable {
             isStandardOutput ? dup(STDOUT_FILENO) : open(cString(name), O_WRONLY | O_CREAT | O_CLOEXEC, mode)
         }
         let opened = Descriptor(owning: number)
-        // The shell may have created the file, or an earlier release may have left it.
+        // Restrict the permissions explicitly: the file may already exist, created by the shell or by an
+        // earlier release.
         FilePermissions.closeToOthers(descriptor: number)
         if !isSpecialFile {
             // Two commands that wrote the same file at once would mix their bytes.
@@ -70,7 +71,8 @@ package struct OutputFile: ~Copyable {
         path == "-" || isSame(path, STDOUT_FILENO)
     }
 
-    /// Prints a status line: on standard error if standard output carries the file.
+    /// Prints a status line to standard output, or to standard error if the file itself is written to
+    /// standard output.
     package static func report(_ line: String, beside path: String?) {
         Terminal.write(line + "\n", to: path.map(isStandardOutput) == true ? STDERR_FILENO : STDOUT_FILENO)
     }
@@ -120,7 +122,8 @@ package struct OutputFile: ~Copyable {
         try systemCall("rename") { rename(cString(temporaryPath), cString(path)) }
         self.temporaryPath = nil
         let directory = open(cString(Self.directory(of: path)), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        // A drop directory may be written but not opened, and some file systems do not sync directories.
+        // Skip the directory sync if the directory is writable but not readable, or if the file system can't
+        // sync directories.
         guard directory >= 0 || errno != EACCES else { return }
         defer { close(directory) }
         guard directory < 0 || fsync(directory) != 0 && errno != EINVAL else { return }

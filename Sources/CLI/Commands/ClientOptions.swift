@@ -16,7 +16,10 @@ package struct ClientOptions: ParsableArguments {
 
     @Option(
         help: ArgumentHelp(
-            "The total timeout. Environment: PARLEY_TIMEOUT. (default: 5s)", valueName: "time"))
+            """
+            The total timeout of a request, across all endpoints. Environment: PARLEY_TIMEOUT. (default: 5s)
+            """,
+            valueName: "time"))
     var timeout: DurationArgument?
 
     @OptionGroup var encryption: TLSOptions
@@ -40,7 +43,8 @@ package struct ClientOptions: ParsableArguments {
         Terminal.write("parley: warning: \(conflict)\n", to: STDERR_FILENO)
     }
 
-    /// The argument parser may validate the same options more than once.
+    /// Ensures that the warning is printed once; the argument parser may validate the same options several
+    /// times.
     private static let hasWarned = Atomic(false)
 
     /// Creates a client from the options and the environment. `waiting` extends its timeout, for blocking

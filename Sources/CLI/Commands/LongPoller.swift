@@ -3,10 +3,11 @@ import Glibc
 import ParleyClient
 import Primitives
 
-/// Repeats long polls for a command that runs until it is stopped. Each poll goes to one node and may take
-/// its full time there; after a failure the next node is tried.
+/// Repeats long polls for a command that runs until it is stopped. Each poll goes to a single node, which
+/// gets the whole timeout. After a failure, the next node is tried.
 struct LongPoller {
-    /// How long a node holds one poll. A node that stays silent for `--timeout` beyond that has failed.
+    /// How long a node waits before it responds to a poll with no data. A node that has not responded after
+    /// this time plus `--timeout` counts as failed.
     static let wait = Instant.TimeAmount.seconds(5)
     /// ``wait`` as a query parameter.
     static let waitParameter = "\(wait.milliseconds)ms"
@@ -17,7 +18,7 @@ struct LongPoller {
     /// One client for each node, which remembers that node's `Retry-After`.
     private var clients: [Endpoint: ClusterClient<CurlTransport>] = [:]
 
-    /// `wait` is the longest wait of its polls.
+    /// `wait` is the longest time for which any poll will ask a node to wait.
     init(_ connection: ClientOptions, wait: Instant.TimeAmount = LongPoller.wait) throws(CommandFailure) {
         let client = try connection.client()
         timeout = client.timeout + wait
@@ -53,10 +54,10 @@ struct LongPoller {
     }
 }
 
-/// Writes a change of the connection to standard error.
+/// Reports a lost or restored connection on standard error.
 func reportConnection(_ event: ConnectionEvent) { Terminal.write("parley: \(event)\n", to: STDERR_FILENO) }
 
-/// Sleeps for a random time, so that the clients of a restarted cluster do not all come at once.
+/// Sleeps for a random time, so that the clients of a restarted cluster do not all reconnect at once.
 func pauseBeforeReconnecting() { usleep(UInt32.random(in: 100_000...400_000)) }
 
 /// Reports the beginning and the end of a series of failed requests.

@@ -44,7 +44,7 @@ func readJSONArgument(_ text: String, limit: Int = 16 << 20) throws(CommandFailu
 
 /// Removes a leading UTF-8 byte order mark. Rejects UTF-16 with an error that names the encoding.
 func removingByteOrderMark(_ bytes: [UInt8], _ source: String) throws(CommandFailure) -> [UInt8] {
-    // Every valid input starts with an ASCII character.
+    // Valid input starts with an ASCII character, so a zero in the first two bytes indicates UTF-16.
     let isUTF16 =
         bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff]) || bytes.prefix(2).contains(0)
     guard !isUTF16 else { throw CommandFailure(.failure, "\(source) is UTF-16: save it as UTF-8") }

@@ -19,8 +19,8 @@ struct TLSOptions: ParsableArguments {
             "The client's private key, in PEM. Environment: PARLEY_CLIENT_KEY.", valueName: "file"))
     var clientKey: String?
 
-    /// Exports the options: all connections read them from the environment, and `ChildEnvironment` passes
-    /// them on.
+    /// Copies the options into environment variables. All connections read their TLS settings from there, and
+    /// `ChildEnvironment` passes them to child commands.
     func validate() {
         if let ca { setenv("PARLEY_CA", ca, 1) }
         if let clientCert { setenv("PARLEY_CLIENT_CERT", clientCert, 1) }

@@ -45,7 +45,8 @@ struct Parley: ParsableCommand {
 @main
 enum Main {
     static func main() {
-        // Before the arguments are parsed, which takes long enough for a signal to arrive.
+        // Defer SIGHUP before parsing the arguments, because parsing takes long enough for the signal to
+        // arrive.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
         enableOutboundCertificateChecks()
         Program.main(Parley.self, node: Serve.self)

@@ -35,7 +35,8 @@ public final class ChangeStream {
     private let watchesLockState: Bool
     /// The first revision not yet delivered; nil while the stream must start with a snapshot.
     private var nextRevision: UInt64?
-    /// The `wait` of the next request. A node that has not ended its response `timeout` later has failed.
+    /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
+    /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
     /// Whether the caller has already reached the cluster, so that even the first connection is retried
     /// indefinitely.
@@ -67,7 +68,7 @@ public final class ChangeStream {
         statesOf kind: LockKind, _ name: String, endpoints: [Endpoint], timeout: Instant.TimeAmount
     ) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
-        precondition(kind != .semaphore, "semaphores have no streams")
+        precondition(kind != .semaphore, "a semaphore can't be watched")
         self.endpoints = endpoints
         self.timeout = timeout
         baseRequest = ParleyRequest("GET", ParleyRequest.path(kind.path, name, "/watch"))
@@ -135,7 +136,8 @@ public final class ChangeStream {
         var lastLine: ContinuousClock.Instant?
         let first = nextRevision
         var hasData = false
-        // A snapshot or a revision that did not fit into this request needs a longer one.
+        // If data arrived but no snapshot or revision was completed, the request's `wait` was too short, so
+        // increase it for the next request.
         defer {
             if nextRevision != first {
                 waitTime = Self.shortWait
@@ -162,19 +164,21 @@ public final class ChangeStream {
                     hasData = hasData || json["items"] != nil || json["events"] != nil
                 }
                 input.removeFirst(start)
-                // A long request would notice a silent node late.
+                // After progress, end a request that has an increased `wait`, because a long wait delays the
+                // detection of an unresponsive node.
                 if end == nil, waitTime > Self.shortWait, nextRevision != first { end = .success(.completed) }
                 return end == nil && input.count < Self.lineLimit
             }
         } catch {
             if let end { return try end.get() }
             guard error.kind == .timedOut else { return .failed(error.reason) }
-            // The time may have been spent in `body`.
+            // If a line was handled just now, the timeout may be due to a slow `body` callback, not to the
+            // node.
             let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
-            return isBusy ? .completed : .failed("the node is silent")
+            return isBusy ? .completed : .failed("the node stopped responding")
         }
         if response.status == 200 {
-            return lastLine == nil ? .failed("the stream ended without a line") : .completed
+            return lastLine == nil ? .failed("the stream ended before the node sent any data") : .completed
         }
         let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
         return .rejected(
@@ -182,7 +186,8 @@ public final class ChangeStream {
         )
     }
 
-    /// Passes a line on, unless it is an error. Returns how the request ends, or nil if it goes on.
+    /// Passes a line to `body`, unless the line is an error. Returns the request's outcome, or nil if the
+    /// request continues.
     private func handle(
         _ line: Line, from endpoint: Endpoint, _ body: (Line) -> Bool
     ) -> Result<RequestOutcome, ClientError>? {
@@ -208,7 +213,7 @@ public final class ChangeStream {
 }
 
 extension ClusterClient {
-    /// Returns the store's current revision. A stream that starts at the next one misses nothing.
+    /// Returns the store's current revision. A watch that starts at the following revision misses no change.
     public mutating func revision() throws(ClientError) -> UInt64 {
         let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
         return try response.json().requiredNumber("revision", in: response)

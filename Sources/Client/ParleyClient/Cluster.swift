@@ -64,19 +64,19 @@ extension ClusterClient {
         if consistency != .linearizable { request.query.append(("consistency", consistency.rawValue)) }
         let response = try sendChecked(request)
         guard let items = try response.json().items("items") else {
-            throw .malformed("the items are missing", response.endpoint)
+            throw .malformed("the \"items\" field is missing", response.endpoint)
         }
         return (items, response.body)
     }
 
-    /// Returns the leader's member list, which alone includes replication progress; nil if the leader does
-    /// not respond.
+    /// Returns the member list from the leader, the only node that knows the replication progress; nil if the
+    /// leader does not respond.
     public mutating func membersFromLeader(among members: [JSONValue]) -> [JSONValue]? {
         let leader = members.first { $0.text("state") == "leader" }?.text("url").flatMap {
             Endpoint($0)?.with(credentialsOf: endpoints[0])
         }
         let request = ParleyRequest("GET", "/members", query: [("consistency", "stale")])
-        // The leader's URL may be reachable only by its peers.
+        // Try the configured endpoints too, because the leader's URL may be reachable only by its peers.
         for endpoint in (leader.map { [$0] } ?? []) + endpoints {
             guard case .answered(let response) = send(request, to: endpoint, within: .seconds(1)),
                 response.status == 200, let items = try? response.json().items("items"),

@@ -120,8 +120,8 @@ public struct ClusterClient<ClientTransport: Transport> {
         }
     }
 
-    /// Asks a node whether it lacks a quorum. Such a node waits for a leader before it rejects a request,
-    /// which can take longer than its share of the timeout.
+    /// Asks a node whether it has lost its quorum. A node without a quorum waits for a leader before it
+    /// rejects a request, so the request may time out without revealing that cause.
     private mutating func quorumFailure(
         at endpoint: Endpoint, until deadline: ContinuousClock.Instant
     ) -> String? {
@@ -169,9 +169,9 @@ public struct ClusterClient<ClientTransport: Transport> {
         transport.perform(request, at: endpoint, timeout: limit, connectTimeout: min(limit, .seconds(1)))
     }
 
-    /// Reads and idempotent writes share the remaining time with the endpoints after this one. Any other
-    /// write gets all of it, because abandoning it would leave its outcome unknown. The connect timeout is
-    /// always shared.
+    /// Sends one attempt. For a read or an idempotent write, the remaining time is divided between this
+    /// endpoint and those not yet tried. Any other write gets all of the remaining time, because abandoning
+    /// it would leave its outcome unknown. The connect timeout is always divided.
     private mutating func attempt(
         _ request: ParleyRequest, at endpoint: Endpoint, remaining: Instant.TimeAmount, others: Int
     ) -> TransportResult {

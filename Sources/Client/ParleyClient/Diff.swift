@@ -12,8 +12,8 @@ public struct DiffPage: Sendable {
 
 extension ClusterClient {
     /// Returns one page of the differences in the keys with `prefix`. `from` and `to` are revisions or RFC
-    /// 3339 times; a nil `to` means now. `cursor` is the previous page's ``DiffPage/next``, and replaces
-    /// both.
+    /// 3339 times; a nil `to` means now. `cursor` is the previous page's ``DiffPage/next``; if it is given,
+    /// it replaces `from` and `to`.
     public mutating func diff(
         prefix: [UInt8], from: String, to: String?, keysOnly: Bool, limit: Int, cursor: String? = nil
     ) throws(ClientError) -> DiffPage {
@@ -31,7 +31,7 @@ extension ClusterClient {
         let response = try sendChecked(request)
         let json = try response.json()
         guard let items = json.items("items") else {
-            throw .malformed("the items are missing", response.endpoint)
+            throw .malformed("the \"items\" field is missing", response.endpoint)
         }
         return DiffPage(items: items, next: json.text("next"), body: response.body)
     }

@@ -6,7 +6,7 @@ public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
     public private(set) var tokenSource: TokenSource?
     private var fixedToken: String?
 
-    /// The token that authenticates the client there; nil for none.
+    /// The token that authenticates the client at this endpoint; nil for none.
     public var token: String? {
         get { tokenSource?.token ?? fixedToken }
         set { (fixedToken, tokenSource) = (newValue, nil) }

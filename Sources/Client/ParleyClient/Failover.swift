@@ -24,7 +24,7 @@ struct Failover {
     private let isIdempotent: Bool
     private var reasons: [String] = []
     private var problem: Problem?
-    /// The first unknown outcome of a write that was retried.
+    /// The error of the first attempt whose outcome is unknown, if the write was then retried.
     private var unknownOutcome: ClientError?
 
     init(_ request: ParleyRequest) {
@@ -57,7 +57,7 @@ struct Failover {
             if isWrite && applied != "no" {
                 return decide(.unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
             }
-            // Keep the first problem: later nodes often only repeat it.
+            // Keep the first error response, because later nodes often only repeat it.
             self.problem = self.problem ?? problem
             reasons.append("\(endpoint): \(problem)")
             return .next

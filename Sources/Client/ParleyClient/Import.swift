@@ -9,8 +9,7 @@ public struct ImportReport: Sendable {
 }
 
 extension ClusterClient {
-    /// Stores the key and value of each NDJSON line. Retries with the same `idempotencyKeyHeader` are applied
-    /// once.
+    /// Stores the key and value of each NDJSON line. Retries with the same `idempotencyKey` are applied once.
     public mutating func bulkImport(
         lines: [UInt8], count: Int, idempotencyKey: String
     ) throws(ClientError) -> ImportReport {
@@ -44,7 +43,7 @@ extension ClusterClient {
     }
 
     /// Builds the report for an import in which every line was invalid. The node gives reasons only for the
-    /// first ones.
+    /// first few lines.
     private static func report(rejected errors: [JSONValue], of count: Int) -> ImportReport {
         var reasons: [Int: String] = [:]
         for error in errors {

@@ -20,7 +20,7 @@ extension JSONValue {
     /// Returns a required integer field.
     func requiredNumber(_ name: String, in response: ParleyResponse) throws(ClientError) -> UInt64 {
         guard let number = number(name) else {
-            throw .malformed("the number \"\(name)\" is missing", response.endpoint)
+            throw .malformed("the numeric field \"\(name)\" is missing", response.endpoint)
         }
         return number
     }

@@ -167,7 +167,7 @@ extension ClusterClient {
         let response = try sendChecked(request)
         let json = try response.json()
         guard let rows = json.items("items") else {
-            throw .malformed("the items are missing", response.endpoint)
+            throw .malformed("the \"items\" field is missing", response.endpoint)
         }
         var items: [ListedItem] = []
         for row in rows {

@@ -7,7 +7,7 @@ public enum LockKind: Sendable {
     /// A counting semaphore.
     case semaphore
 
-    /// The collection's path.
+    /// The URL path under which locks of this kind are served.
     public var path: String {
         switch self {
         case .lock: "/locks"
@@ -32,7 +32,7 @@ public enum LockAcquireResult: Sendable {
 
 extension ClusterClient {
     /// Tries to acquire a lock at one endpoint, for at most this client's timeout. A retry with the same
-    /// `idempotencyKeyHeader` and query, at any endpoint, keeps its position in the wait queue.
+    /// `idempotencyKey` and query, at any endpoint, keeps its position in the wait queue.
     public mutating func acquire(
         _ kind: LockKind, _ name: String, query: [(name: String, value: String?)], idempotencyKey: String,
         at endpoint: Endpoint

@@ -35,8 +35,8 @@ package struct Reconnection {
 
     private static let reportInterval = Duration.seconds(30)
 
-    /// Gives up when every endpoint has failed and `timeout` has passed. With `report` that applies only to
-    /// the first connection: a client that has been connected once retries for ever.
+    /// The client gives up when every endpoint has failed and `timeout` has passed. If `report` is given, it
+    /// gives up only before its first successful connection, and afterwards retries forever.
     package init(endpoints: [Endpoint], timeout: Instant.TimeAmount, report: ((ConnectionEvent) -> Void)?) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         (self.endpoints, self.timeout, self.report) = (endpoints, timeout, report)

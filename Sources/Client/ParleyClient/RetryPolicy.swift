@@ -1,20 +1,22 @@
 import Glibc
 public import Primitives
 
-/// Decides whether a rejected request is sent again, and waits until then: after a 401 with a rotated token,
-/// and after the `Retry-After` of a 429 or of an overloaded server. None of these has applied a write.
+/// Decides whether to resend a rejected request, and waits until the retry is due. A 401 is retried once the
+/// token has been rotated. A 429, or a 503 from an overloaded server, is retried after its `Retry-After`.
+/// These responses all mean that a write was not applied.
 struct RetryPolicy {
     enum Decision {
         case retry
         /// The response is final.
         case done
-        /// The deadline passed while the token's replacement is still expected.
+        /// The deadline passed while the client was still waiting for the rejected token to be replaced.
         case awaitingToken
     }
 
-    /// A retry with less time than this would risk an unknown outcome instead of a clear rejection.
+    /// The minimum time that must remain for a retry. With less, the retry could time out and turn a clear
+    /// rejection into an unknown outcome.
     private static let minimumAttempt = Duration.milliseconds(400)
-    /// Bounds the retries for a source that returns a different token each time.
+    /// Limits the retries after a 401, in case a token source returns a different token each time.
     private static let maxTokenRetries = 8
 
     private let started = ContinuousClock.now
@@ -38,8 +40,8 @@ struct RetryPolicy {
         return response.status == 429 && wait(response.retryAfter) ? .retry : .done
     }
 
-    /// Whether to retry after every endpoint has failed. Other 503s than these come after the node itself has
-    /// waited. A 503 without a code is a proxy's.
+    /// Whether to retry after every endpoint has failed. Only a 503 with the code `overloaded`, or with no
+    /// code (from a proxy), is retried. A node sends other 503s only after it has already waited itself.
     mutating func shouldRetry(after error: ClientError) -> Bool {
         guard case .unavailable(_, let problem?) = error, problem.status == 503 else { return false }
         return ["overloaded", ""].contains(problem.code) && wait(problem.retryAfter)
@@ -51,14 +53,14 @@ struct RetryPolicy {
         let earliest = ContinuousClock.now + .nanoseconds(max(delay, .milliseconds(50)).nanoseconds)
         let latest = deadline - Self.minimumAttempt
         guard earliest <= latest else { return false }
-        // Jitter keeps clients that share a limit from returning together.
+        // Add jitter, so that clients that share a rate limit do not all retry at the same time.
         Self.sleep(until: min(earliest + .milliseconds(Int.random(in: 0...200)), latest))
         sentToken = tokenSource?.token
         return true
     }
 
-    /// Returns the request for a retry: a long poll waits only for its remaining time. A request with an
-    /// idempotency key must not change.
+    /// Returns the request to send as a retry: a long poll's `wait` is reduced by the time already spent. A
+    /// request with an idempotency key is returned unchanged.
     func shortened(_ request: ParleyRequest) -> ParleyRequest {
         guard !request.headers.contains(where: { $0.name == "Idempotency-Key" }),
             let index = request.query.firstIndex(where: { $0.name == "wait" }),
@@ -91,8 +93,8 @@ struct RetryPolicy {
     }
 }
 
-/// A rate limit whose `Retry-After` outlasted a request's timeout. A caller that repeats the request in a
-/// loop gets the same response until then, without reaching the node.
+/// Remembers a 429 response whose `Retry-After` was longer than the request's timeout. Until that time has
+/// passed, a caller that repeats the request gets the remembered response, and nothing is sent to the node.
 struct Throttle {
     private let method: String
     private let path: String

@@ -49,7 +49,7 @@ public enum TaskReport: Sendable {
 
 extension ClusterClient {
     /// Claims a task at one endpoint; empty `kinds` match any task. If a task was claimed, a retry with the
-    /// same `idempotencyKeyHeader` and arguments returns it again, at any endpoint.
+    /// same `idempotencyKey` and arguments returns the same task, at any endpoint.
     public mutating func claimTask(
         for worker: String, kinds: [String], wait: Instant.TimeAmount, idempotencyKey: String,
         at endpoint: Endpoint
@@ -63,7 +63,8 @@ extension ClusterClient {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let response) where response.status == 204: return .none
         case .answered(let response) where response.status == 200: return .task(try Self.parseClaim(response))
-        // The task that this key claimed is reassigned when its claim times out.
+        // The cluster no longer has the response for this idempotency key. Any task that the first request
+        // claimed is reassigned when its claim times out.
         case .answered(let response) where response.isOutcomeExpired: return .none
         case .answered(let response):
             let problem = Problem(response)
@@ -76,7 +77,7 @@ extension ClusterClient {
         let json = try response.json()
         guard let id = json.text("id"), let kind = json.text("kind"),
             let payload = rawField("payload", of: response.body)
-        else { throw .malformed("the task is incomplete", response.endpoint) }
+        else { throw .malformed("the claimed task lacks a required field", response.endpoint) }
         return TaskClaim(
             id: id, kind: kind, payload: payload, attempt: try json.requiredNumber("attempt", in: response),
             maximumAttempts: try json.requiredNumber("max_attempts", in: response),
@@ -97,8 +98,8 @@ extension ClusterClient {
         return nil
     }
 
-    /// Sends an update about a claimed task. It can be retried at any endpoint with the same
-    /// `idempotencyKeyHeader`.
+    /// Sends an update about a claimed task. The update can be retried at any endpoint with the same
+    /// `idempotencyKey`.
     public mutating func report(
         _ report: TaskReport, of task: TaskClaim, idempotencyKey: String
     ) throws(ClientError) {
@@ -111,7 +112,7 @@ extension ClusterClient {
             }
         var request = ParleyRequest(
             "POST", ParleyRequest.path("/tasks", task.id, action), query: [("token", "\(task.token)")])
-        // Heartbeats and completions are idempotent, so the nodes need not store a key for them.
+        // Heartbeats and completions are idempotent, so they are sent without an idempotency key.
         switch report {
         case .heartbeat, .complete: break
         case .fail, .release: request.headers = [("Idempotency-Key", idempotencyKey)]

@@ -13,7 +13,8 @@ public struct ClockGuard: Sendable {
     public static let maxOffset: Int64 = 1_000_000
     /// The offset below which a wrong clock is trusted again, in microseconds.
     static let recoveryOffset: Int64 = 500_000
-    /// A jump of this size relative to the monotonic clock means that the wall clock was stepped.
+    /// If the wall clock jumps by more than this many microseconds relative to the monotonic clock, it is
+    /// considered to have been stepped.
     static let stepThreshold: Int64 = 250_000
     /// The maximum time between checks while the clock is being read.
     static let interval = Instant.TimeAmount.milliseconds(500)
@@ -30,7 +31,8 @@ public struct ClockGuard: Sendable {
     /// Creates a guard that initially trusts the clock.
     public init() {}
 
-    /// Whether a majority of clocks agree, or did within the last hour. If not, this clock is unverified.
+    /// Whether a majority of the cluster's clocks agree on the time, or agreed within the last hour. If not,
+    /// this machine's clock is unverified.
     public var isConfirmed: Bool { agreed != nil }
 
     /// Whether the clock is being corrected.

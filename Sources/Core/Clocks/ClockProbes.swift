@@ -10,10 +10,10 @@ public import Primitives
 public struct ClockProbes: Sendable {
     /// The interval between probes.
     public static let interval = Instant.TimeAmount.milliseconds(500)
-    /// The shorter interval used while some peers' offsets are unknown, since the node may have to lead soon,
-    /// and the number of probes for which it applies.
+    /// The shorter probe interval used at startup while some peers' offsets are unknown, and the maximum
+    /// number of probes sent at that rate. Probing is faster then because the node may become leader soon.
     static let startupInterval = Instant.TimeAmount.milliseconds(50), startupProbes: UInt64 = 100
-    /// The maximum number of peers in a row.
+    /// The maximum number of peer offsets that one probe response carries.
     static let maxRowLength = 64
     /// The maximum number of outstanding probes.
     static let maxOutstanding = 32

@@ -89,7 +89,8 @@ public struct PeerOffsets: Sendable {
         var best: OffsetInterval?
         for exchange in exchanges[peer] ?? [] where now - exchange.receivedAt <= Self.maxAge {
             let interval = Self.interval(of: exchange, at: now)
-            // Every interval contains the true offset, so intersect them.
+            // Each exchange's interval contains the true offset, so their intersection gives the tightest
+            // bounds.
             best =
                 best.map {
                     let lowerBound = max($0.lowerBound, interval.lowerBound)
@@ -185,8 +186,8 @@ public struct ClockAgreement: Sendable, Equatable {
                 continue
             }
             open += 1
-            // The next edge ends the candidate. If it is another start, the next iteration finds a better
-            // one.
+            // The candidate interval runs from this edge to the next. If the next edge is also a start, the
+            // next iteration finds an interval with more overlaps.
             guard open >= bestCount, index + 1 < edges.count else { continue }
             let found = OffsetInterval(lowerBound: edge.place, upperBound: edges[index + 1].place)
             if open > bestCount || found.upperBound - found.lowerBound < best.upperBound - best.lowerBound {

@@ -17,7 +17,8 @@ public struct Stamp: Sendable, Equatable {
     }
 
     /// Compares two stamps by the most informative clock that both have. Vector clocks give the exact causal
-    /// order; the other two can only rule one order out. Returns nil if the stamps share no clock.
+    /// order. Lamport and hybrid clocks show only that the event with the larger timestamp did not happen
+    /// first. Returns nil if the stamps share no clock.
     public func compared(with other: Stamp) -> (order: CausalOrder, by: ClockKind)? {
         if let one = vector, let two = other.vector { return (one.compared(with: two), .vector) }
         if let one = hybrid, let two = other.hybrid { return (CausalOrder(one, two), .hybrid) }

@@ -34,7 +34,7 @@ public enum ClockCause: String, SpecifiedCause {
             "the clock differs from the majority's time by more than \(ClockGuard.maxOffset / 1_000) ms"
         case .agreed:
             "the clock is back within \(ClockGuard.recoveryOffset / 1_000) ms of the majority's time"
-        case .alone: "for an hour too few clocks were known, or no majority of them agreed"
+        case .alone: "for an hour, too few peer clocks could be measured, or no majority of the clocks agreed"
         }
     }
 

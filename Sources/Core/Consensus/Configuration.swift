@@ -122,7 +122,7 @@ extension Configuration: CustomStringConvertible {
 public struct IndexedConfiguration: Sendable, Equatable {
     /// The index of the entry or snapshot that contains the configuration.
     public var index: LogIndex
-    /// The members from that entry on.
+    /// The configuration in effect from `index` on.
     public var configuration: Configuration
 
     /// Creates an indexed configuration.

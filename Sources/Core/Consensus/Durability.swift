@@ -3,13 +3,13 @@ import Primitives
 /// Tracks which Raft state is durable, which is being written, and which is still to be written, along with
 /// the messages that must wait for those writes.
 struct Durability: Sendable {
-    /// A persist that was requested and has not completed.
+    /// A disk write (a ``Persist``) that was requested and has not completed.
     private struct InFlightPersist: Sendable {
         let sequence: UInt64
         let term: Term
         let vote: NodeID?
-        /// The last log index as of this persist. It is lowered when a later persist overwrites entries, so
-        /// that an old completion does not count for the new entries.
+        /// The last log index that this write covers. It is lowered when a later write overwrites entries, so
+        /// that completing this write does not mark the replacement entries as durable.
         var lastIndex: LogIndex
     }
 
@@ -24,7 +24,7 @@ struct Durability: Sendable {
     private var inFlight: [InFlightPersist] = []
     private var persistedCommit: LogIndex
 
-    // Pending for the next persist:
+    // The changes that the next disk write will contain:
 
     /// Whether the term or the vote has changed.
     private(set) var isHardStateDirty = false
@@ -46,10 +46,11 @@ struct Durability: Sendable {
     /// Records that the term or the vote has changed.
     mutating func markHardStateDirty() { isHardStateDirty = true }
 
-    /// Queues an entry for the next persist.
+    /// Queues an entry for the next disk write.
     mutating func append(_ entry: Entry) { entries.append(entry) }
 
-    /// Queues a message for the next persist. An acknowledgement replaces the previous one if it covers it.
+    /// Queues a message to be sent after the next disk write. An acknowledgement replaces the previously
+    /// queued one if it covers the same entries.
     mutating func append(_ message: Message) {
         if case .appendResponse(let new) = message.body, case .matched(let upTo) = new.outcome,
             let last = messages.last,
@@ -106,10 +107,14 @@ struct Durability: Sendable {
         return persist
     }
 
-    /// Records that the persists up to `sequence` are durable.
+    /// Records that the disk writes up to number `sequence` are durable.
     mutating func persisted(_ sequence: UInt64) {
         precondition(
-            sequence <= lastSequence, "persist \(sequence) was never requested; the latest is \(lastSequence)"
+            sequence <= lastSequence,
+            """
+            disk write \(sequence) was reported as durable but never requested; the latest requested is \
+            \(lastSequence)
+            """
         )
         var done = 0
         while done < inFlight.count, inFlight[done].sequence <= sequence {

@@ -22,7 +22,7 @@ public enum Event: Sendable, Equatable {
     case received(Message)
     /// Appends the proposals in order, all or none. The same step emits `proposed` or `proposalRejected`.
     case propose([Proposal])
-    /// The persist with this number and all before it are durable.
+    /// The disk write with this sequence number and all earlier writes are durable.
     case persisted(sequence: UInt64)
     /// Requests the index that must be applied before a new read can be served. Results in `readReady` or
     /// `readFailed`. The caller chooses the token, which must be unique among pending reads.
@@ -39,14 +39,14 @@ public enum Event: Sendable, Equatable {
     case snapshotInstalled(SnapshotReference)
     /// The checkpoint could not be fetched or installed.
     case snapshotFailed(SnapshotReference)
-    /// An abstaining node may vote: it has never voted or acknowledged anything, or it has regained every
-    /// entry that it acknowledged.
+    /// The node may stop abstaining and vote. Either it has never voted or acknowledged anything, or it has
+    /// regained every entry that it acknowledged.
     case becameEligible
-    /// This peer has shown that the node lost votes or acknowledged entries, so the node abstains from now
-    /// on.
+    /// The given peer has shown that this node lost votes or acknowledged entries, so this node stops voting.
     case stateLost(NodeID)
-    /// Another node knows that this entry is committed, so a node without it must not become leader. This
-    /// node's own disk may lack entries that it reported as committed while it was leader.
+    /// Another node knows that the entry at this position is committed, so this node must not become leader
+    /// without that entry. A former leader can lack a committed entry, because it may commit entries before
+    /// its own disk has them.
     case committedElsewhere(LogPosition)
     /// Whether the disk is full or unresponsive. A node with degraded storage leads only if no other node
     /// does.
@@ -59,14 +59,14 @@ public enum Event: Sendable, Equatable {
 
 /// An action that ``Raft`` requests from its caller. Effects must be performed in order.
 public enum Effect: Sendable, Equatable {
-    /// Make this durable, then report `persisted` and send its `thenSend` messages.
+    /// Write this state to disk. Once it is durable, report `persisted` and send the `thenSend` messages.
     case persist(Persist)
     /// Send this now.
     case send(Message)
     /// Send entries of the log now.
     case replicate(Replicate)
-    /// This step's proposals were appended starting at index `first`. They may still be lost: an entry is
-    /// final once the commit index has passed it and it still has `term`.
+    /// The proposals were appended starting at index `first`. They may still be lost: a proposal is committed
+    /// only if the entry at its index still has `term` when the commit index reaches it.
     case proposed(first: LogIndex, count: Int, term: Term)
     /// This step's proposals were not appended and never will be.
     case proposalRejected(count: Int, reason: ProposalRejection)
@@ -108,7 +108,7 @@ public enum TransferOutcome: Sendable, Equatable {
     case notLeader
     /// The target is not a voter, or there is no other voter.
     case noSuchVoter
-    /// Another transfer is in progress, or a newer one replaced this one.
+    /// Another transfer was already in progress, or a newer transfer replaced this one.
     case superseded
     /// The target did not take over within an election timeout, so this node remains leader.
     case timedOut
@@ -116,10 +116,10 @@ public enum TransferOutcome: Sendable, Equatable {
     case steppedDown
 }
 
-/// One batch of writes to disk.
+/// A request to write Raft state to disk.
 ///
 /// Write `resetTo` first, then `entries`, then `hardState`. The messages in `thenSend` must not be sent until
-/// this persist and all earlier ones are durable. A persist with only `thenSend` needs no write.
+/// this write and all earlier ones are durable. A request with only `thenSend` needs no disk I/O.
 public struct Persist: Sendable, Equatable {
     /// The sequence number: consecutive, starting at 1.
     public var sequence: UInt64
@@ -130,7 +130,7 @@ public struct Persist: Sendable, Equatable {
     public var resetTo: LogPosition?
     /// Consecutive entries. They replace all existing entries from the first one's index on.
     public var entries: [Entry]
-    /// Messages to send when this persist and all before it are durable.
+    /// Messages to send once this write and all earlier writes are durable.
     public var thenSend: [Message]
 
     /// Creates a persist request.

@@ -9,7 +9,7 @@ struct Leadership: Sendable {
     /// The peers, in ascending order, without the leader itself.
     var peers: [Progress]
     var nextHeartbeat: Instant
-    /// Whether something has changed that may move the commit index.
+    /// Whether the commit index must be recomputed, because something that it depends on has changed.
     var mayCommit = true
     var reads = ReadRounds()
     var transfer: Transfer?

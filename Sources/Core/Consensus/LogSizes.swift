@@ -9,9 +9,9 @@ struct LogSizes: Sendable, Equatable {
 
     /// The first entry whose size is known.
     private(set) var first: LogIndex
-    /// The sum of the sizes before `first`, from an arbitrary origin.
+    /// The running total of sizes before entry `first`. Only differences between totals are meaningful.
     private var baseSum: UInt64 = 0
-    /// The sum up to and including each entry from `first` on.
+    /// The running total of sizes up to and including each entry, from entry `first` on.
     private var sums: [UInt64] = []
 
     /// Creates an empty table whose first entry will follow `index`.

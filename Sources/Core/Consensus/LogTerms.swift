@@ -16,7 +16,7 @@ public struct LogTerms: Sendable, Equatable {
         runs = []
     }
 
-    /// The index of the first entry, or where it will be.
+    /// The index of the first entry. If the log is empty, the index that the next entry will get.
     public var firstIndex: LogIndex { base.index.next }
     /// Whether there are no entries.
     public var isEmpty: Bool { lastIndex == base.index }
@@ -62,7 +62,9 @@ public struct LogTerms: Sendable, Equatable {
 
     /// Adds `count` entries of `term`, which must not be less than the last one's.
     public mutating func append(term: Term, count: Int = 1) {
-        precondition(term >= last.term && count >= 0, "term \(term) after \(last)")
+        precondition(
+            term >= last.term && count >= 0, "can't append entries of term \(term) after log position \(last)"
+        )
         guard count > 0 else { return }
         if runs.last?.term != term { runs.append(LogPosition(index: lastIndex.next, term: term)) }
         lastIndex = lastIndex + UInt64(count)
@@ -70,7 +72,8 @@ public struct LogTerms: Sendable, Equatable {
 
     /// Removes the entries from `index` on, which must lie after `base`.
     public mutating func truncate(from index: LogIndex) {
-        precondition(index > base.index, "truncation at \(index) of a log after \(base)")
+        precondition(
+            index > base.index, "can't truncate at index \(index): the log begins after position \(base)")
         guard index <= lastIndex else { return }
         lastIndex = index.previous
         while let run = runs.last, run.index >= index { runs.removeLast() }

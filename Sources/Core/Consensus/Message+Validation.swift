@@ -1,7 +1,7 @@
 import Primitives
 
-// Messages come from the network. Those that no correct node would send are dropped first, so that later code
-// can add to any number in a message without overflow.
+// Validation of messages from the network. Messages that no correct node would send are dropped first, so
+// that later arithmetic on their terms and indexes can't overflow.
 
 extension Message {
     /// Terms and indexes at or above this limit are rejected. Reaching it at a million per second takes

@@ -207,8 +207,8 @@ public struct VoteRequest: Sendable, Equatable {
     public var last: LogPosition
     /// Whether this is a pre-vote.
     public var isPreVote: Bool
-    /// Whether the election is part of a leadership transfer, so that a live leader is no reason to reject
-    /// it.
+    /// Whether the election is part of a leadership transfer. If so, voters may grant their vote even though
+    /// they have a live leader.
     public var isTransfer: Bool
 
     /// Creates a vote request.

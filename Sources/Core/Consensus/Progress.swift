@@ -24,7 +24,8 @@ struct Progress: Sendable {
     var commitSent = LogIndex.zero
     /// The latest read round that the peer has acknowledged.
     private(set) var round: UInt64 = 0
-    /// Whether the peer's last response included a round. An abstaining peer's does not.
+    /// Whether the peer's last heartbeat response echoed a read round number. An abstaining peer omits the
+    /// number.
     private(set) var confirmsRounds = false
     private(set) var lastContact: Instant?
     /// The start of the current wait for a response: when the oldest unacknowledged append or snapshot
@@ -106,8 +107,8 @@ struct Progress: Sendable {
         }
     }
 
-    /// Restarts replication to a peer that may have lost acknowledged entries. A stale report only costs a
-    /// probe.
+    /// Restarts replication to a peer that may have lost acknowledged entries. If the peer's report is stale,
+    /// the only cost is one extra probe.
     mutating func lostState(retry: LogIndex) {
         guard match >= retry else { return }
         match = .zero
@@ -128,8 +129,8 @@ struct Progress: Sendable {
     mutating func retryIfTimedOut(_ timeout: Instant.TimeAmount, at now: Instant) {
         guard let awaitingSince, now - awaitingSince >= timeout * (1 << min(retries, 3)) else { return }
         retries += 1
-        // In the other states the peer may already have everything before `next`, which is a better guess
-        // than `match`.
+        // In the probe and snapshot states the peer may already have everything before `next`, so `next` is a
+        // better guess than `match`.
         probe(from: state == .replicate ? match.next : next)
     }
 

@@ -48,7 +48,8 @@ public struct Quorum: Sendable, Equatable {
         return min(incoming, outgoing)
     }
 
-    /// Quadratic, because the handful of voters makes that cheaper than a sorted copy.
+    /// Returns the greatest value that a majority of `nodes` has reached. The search is quadratic, which for
+    /// a few voters is cheaper than sorting a copy.
     private static func greatest<Value: Comparable>(_ nodes: [NodeID], _ value: (NodeID) -> Value) -> Value? {
         let majority = majority(of: nodes.count)
         var best: Value?

@@ -26,8 +26,9 @@ extension Raft {
         }
     }
 
-    /// Defers a vote request that this node would grant if it were eligible. A node that has just started
-    /// will soon be eligible, whereas a rejected candidate would retry only later.
+    /// Defers a vote request that this node would grant if it were not abstaining. A node that has just
+    /// started can usually vote soon, so deferring is faster than rejecting and waiting for the candidate to
+    /// retry.
     mutating func postpone(_ request: Message, at now: Instant) {
         postponedVoteRequests.removeAll { $0.question.from == request.from }
         postponedVoteRequests.append((request, now))
@@ -42,8 +43,9 @@ extension Raft {
         enter(.follower, term, nil, because: reason, at: now, into: &effects)
     }
 
-    /// Records a vote for this term's leader, which is harmless now. The node may have lost an earlier vote
-    /// in this term, and must not vote again once it is eligible.
+    /// Records a vote for this term's leader, unless a vote is already recorded. The node may have forgotten
+    /// an earlier vote in this term, and this keeps it from voting a second time. It is harmless, because the
+    /// leader has already won.
     mutating func recordVote(for leader: NodeID) {
         guard vote == nil else { return }
         vote = leader

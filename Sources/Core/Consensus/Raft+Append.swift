@@ -28,7 +28,9 @@ extension Raft {
 
     /// Removes the entries from `index` on.
     private mutating func truncate(from index: LogIndex) {
-        precondition(index > commit, "entry \(index) is committed but conflicts with the leader's: \(self)")
+        precondition(
+            index > commit,
+            "entry \(index) is committed but conflicts with the leader's log; Raft state: \(self)")
         log.truncate(from: index)
         sizes.truncate(from: index)
         durability.truncate(from: index)
@@ -150,7 +152,8 @@ extension Raft {
             if min(heartbeat.leaderCommit, leaderMatchIndex) > commit {
                 acknowledgeCommitted(heartbeat.leaderCommit, to: sender, into: &effects)
             }
-            // Omit the round: this node may have forgotten that it followed a later leader.
+            // An abstaining node must not confirm a read round, because it may have forgotten that it
+            // followed a later leader.
             return send(.heartbeatResponse(round: 0), to: sender, into: &effects)
         }
         // The leader caps `commit` at this node's match index.

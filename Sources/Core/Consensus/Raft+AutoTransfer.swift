@@ -40,7 +40,8 @@ extension Raft {
         peer.lastContact.map { now - $0 < options.electionTimeout.upperBound } ?? false
     }
 
-    /// Delays this node's campaign so that others go first, once per lost leader. Returns whether it did.
+    /// Delays the campaign of a node with degraded storage, so that other nodes campaign first. This happens
+    /// once each time the leader is lost. Returns whether the campaign was delayed.
     mutating func deferCampaign(at now: Instant) -> Bool {
         guard isStorageDegraded, !hasDeferredCampaign, configuration.voters != [id] else { return false }
         hasDeferredCampaign = true

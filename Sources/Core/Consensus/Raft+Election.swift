@@ -199,7 +199,8 @@ extension Raft {
             since: now, termStart: next, peers: [], nextHeartbeat: now + options.heartbeatInterval)
         trackPeers(next: next)
         // Thesis 6.4: "Raft handles this by having each leader commit a blank no-op entry into the log at the
-        // start of its term." Sent at flush, it is also the first heartbeat of figure 3.1.
+        // start of its term." The append that carries the no-op also serves as the initial heartbeat of
+        // figure 3.1.
         append(.noop, payload: [])
     }
 
@@ -221,9 +222,9 @@ extension Raft {
         leadership?.mayCommit = true
     }
 
-    /// Handles closed connections to `node`. If it is the leader, it has probably stopped, so this node
-    /// campaigns early and stops rejecting other candidates. If it is still running, the pre-vote is
-    /// harmless.
+    /// Handles the closing of the connections to `node`. If `node` is the leader, it has probably stopped, so
+    /// this node campaigns early and stops rejecting other candidates. If the leader is still running, the
+    /// pre-vote is harmless.
     mutating func peerDisconnected(_ node: NodeID, at now: Instant) {
         peerUnreachable(node)
         guard role == .follower, node == leader, isPromotable, !isLeaderDisconnected else { return }

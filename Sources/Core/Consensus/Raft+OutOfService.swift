@@ -8,8 +8,9 @@ extension Raft {
     /// Sets ``outOfServicePeers``.
     public mutating func setOutOfServicePeers(_ peers: [NodeID]) { outOfServicePeers = peers }
 
-    /// Records that this node has rejected a candidate for its shorter log. If that goes on for twice the
-    /// longest election timeout, no node in service can win.
+    /// Records that this out-of-service node rejected a candidate whose log is behind its own. If such
+    /// rejections continue for twice the longest election timeout, this node assumes that no in-service node
+    /// can win.
     mutating func recordBlockedElection(at now: Instant) {
         let since = blocksElectionsSince ?? now
         blocksElectionsSince = since
@@ -31,7 +32,8 @@ extension Raft {
         case .preCandidate: enter(.follower, term, nil, because: .preVoteLost, at: now, into: &effects)
         case .candidate: enter(.follower, term, nil, because: .electionLost, at: now, into: &effects)
         case .leader:
-            // Don't wait for the transfer: if this message is lost, an election timeout has the same effect.
+            // Don't wait for the transfer to finish. If the TimeoutNow message is lost, the peers elect a new
+            // leader after an election timeout anyway.
             if let successor = bestSuccessor(),
                 leadership?.peers.first(where: { $0.id == successor })?.match
                     == log.lastIndex

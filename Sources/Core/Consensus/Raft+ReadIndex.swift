@@ -20,9 +20,9 @@ extension Raft {
         guard role == .leader else {
             return send(.readIndexResponse(token: token, index: nil), to: node, into: &effects)
         }
-        // The request shows that its sender was still in this term after its reads began. If the sender and
-        // the leader form a quorum, no other leader had been elected by then, and no write was acknowledged
-        // that this leader has not committed. So no heartbeat round is needed.
+        // The request shows that the follower was still in this term after its reads began. If the follower
+        // and this leader form a quorum, no newer leader had been elected by then, so this leader's commit
+        // index covers every acknowledged write. No heartbeat round is needed.
         var formQuorum = configuration.quorum.isReached { $0 == id || $0 == node }
         if isPlanted(.answersQuestionAlone) { formQuorum = true }
         if isReady, formQuorum {

@@ -37,8 +37,8 @@ extension Raft {
         case stream(Replicate, bytes: Int, sizeIsKnown: Bool)
     }
 
-    /// Decides what to send the peer at `peerIndex`. Separate from the code that records it, so that no copy
-    /// of the peer is alive during the mutation.
+    /// Decides what to send the peer at `peerIndex`. This is separate from updating the peer's progress, so
+    /// that no copy of the progress is alive during that mutation.
     private func nextStep(for peerIndex: Int) -> ReplicationStep {
         guard let peer = leadership?.peers[peerIndex], mayReplicate(to: peer) else { return .wait }
         guard let previousTerm = log.term(at: peer.next.previous) else { return .snapshot }
@@ -88,8 +88,8 @@ extension Raft {
         }
     }
 
-    /// Handles a heartbeat response. The peer is alive, so appends that have long been unacknowledged were
-    /// lost.
+    /// Handles a heartbeat response. It shows that the peer is alive, so appends that have been
+    /// unacknowledged for too long are treated as lost.
     mutating func receiveHeartbeatResponse(
         round: UInt64, from node: NodeID, at now: Instant, into effects: inout [Effect]
     ) {

@@ -30,7 +30,8 @@ public struct PeerView: Sendable, Equatable {
     public var appendsInFlight: Int
     /// The time of the peer's last response in this term, if any.
     public var lastContact: Instant?
-    /// Whether the peer is known not to abstain. This is known only after a read round.
+    /// Whether the peer is known to be voting normally rather than abstaining. The leader learns this only
+    /// from responses to a read round.
     public var confirmsRounds = false
 }
 
@@ -41,7 +42,8 @@ extension Raft {
     public var lastIndex: LogIndex { log.lastIndex }
     /// The position of the last entry, or of the snapshot if there is none.
     public var lastPosition: LogPosition { log.last }
-    /// The index of the first entry still in the log, or where it will be.
+    /// The index of the first entry still in the log. If the log is empty, the index that the next entry will
+    /// get.
     public var firstIndex: LogIndex { log.firstIndex }
     /// The last durable index of this node's log.
     public var durableIndex: LogIndex { durability.index }

@@ -25,7 +25,8 @@ public struct Raft: Sendable {
     /// The leader of this term, if known.
     public internal(set) var leader: NodeID?
 
-    /// Invariant: begins at or before the snapshot's position, and ends at or after the commit index.
+    /// The terms of the log's entries. Invariant: the log begins at or before the snapshot's position, and
+    /// ends at or after the commit index.
     var log: LogTerms
     var sizes: LogSizes
     var durability: Durability
@@ -37,7 +38,8 @@ public struct Raft: Sendable {
 
     /// When to start or retry a pre-vote. Unused by a leader.
     var electionDeadline: Instant
-    /// The time of the last contact with the leader; nil if that is no longer a reason to reject a vote.
+    /// The time of the last contact with the leader. Nil if that contact should no longer make this node
+    /// reject vote requests.
     var leaderContact: Instant?
     /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
@@ -47,7 +49,7 @@ public struct Raft: Sendable {
     public internal(set) var isOutOfService = false
     /// When this node, out of service and without a leader, began to reject candidates with shorter logs.
     var blocksElectionsSince: Instant?
-    /// Whether it campaigns although it is out of service, because no other node can win.
+    /// Whether this node campaigns although it is out of service, because no other node can win.
     var mustReplicateLog = false
     /// The peers that are known to be out of service, and so would not accept leadership.
     public internal(set) var outOfServicePeers: [NodeID] = []
@@ -70,11 +72,12 @@ public struct Raft: Sendable {
     var isLeaderDisconnected = false
     /// The checkpoint that is being fetched, and its source.
     var fetch: (reference: SnapshotReference, from: NodeID)?
-    /// Invariant: empty except in a follower that knows its leader.
+    /// The reads that this follower forwards to its leader. Invariant: empty unless the node is a follower
+    /// that knows its leader.
     var forwardedReads: ForwardedReads
-    /// Invariant: exists in candidates and pre-candidates only.
+    /// The votes received. Invariant: non-nil only in candidates and pre-candidates.
     var candidacy: Candidacy?
-    /// Invariant: exists in a leader only.
+    /// The leader-only state. Invariant: non-nil only in a leader.
     var leadership: Leadership?
 
     /// Starts a node as a follower from its durable state. `seed` must differ between nodes and between
@@ -97,8 +100,9 @@ public struct Raft: Sendable {
         snapshot = restored.snapshot
         abstains = restored.abstains
         durability = Durability(hardState: restored.hardState, lastIndex: log.lastIndex)
-        // A snapshot may become durable before the term in which it was sent. The node can't have voted in
-        // that term, because a vote waits until its term is durable.
+        // The log can have a later term than the hard state, if a snapshot became durable before its term was
+        // written. The node can't have voted in that later term, because a vote is sent only after its term
+        // is durable.
         term = max(restored.hardState.term, log.last.term)
         vote = term == restored.hardState.term ? restored.hardState.vote : nil
         commit = max(restored.hardState.commit, base.index)
@@ -111,8 +115,8 @@ public struct Raft: Sendable {
         electionDeadline = now
         if term != restored.hardState.term { durability.markHardStateDirty() }
         if configuration.voters != [id] {
-            // After a full cluster restart there is no leader, and an early pre-vote does not disrupt an
-            // existing one.
+            // A restarted node uses the shorter timeout, because after a full cluster restart there is no
+            // leader. If there is a leader, an early pre-vote does not disrupt it.
             let wait = term == .zero ? options.electionTimeout : options.campaignTimeout
             electionDeadline = now + generator.next(in: wait)
         }
@@ -149,8 +153,8 @@ public struct Raft: Sendable {
     /// Makes the next flush write the commit index, even if nothing else has changed.
     public mutating func persistCommit() { durability.markHardStateDirty() }
 
-    /// Ends a loop iteration. Emits one persist for everything appended, pending replication, a read round
-    /// and commit index updates.
+    /// Ends a loop iteration. Emits the batched effects: one disk write for all appended entries, appends to
+    /// peers, a read round and commit index updates.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
         if isOutOfService, role == .leader { transferOnceReplicated(at: now, into: &effects) }
@@ -308,7 +312,7 @@ extension Raft {
         at now: Instant,
         into effects: inout [Effect]
     ) {
-        precondition(newTerm >= term, "term \(newTerm) after \(term)")
+        precondition(newTerm >= term, "the term must not decrease: new term \(newTerm), current term \(term)")
         let oldRole = role
         let changed = newRole != role || newTerm != term || newLeader != leader
         if changed { recordCurrentPeerStates() }
@@ -333,7 +337,9 @@ extension Raft {
         candidacy = nil
         // Don't report a transition for each retry of a candidate.
         if changed {
-            assert(reason.cause.leads(from: oldRole, to: newRole), "\(oldRole) to \(newRole): \(reason)")
+            assert(
+                reason.cause.leads(from: oldRole, to: newRole),
+                "the transition from \(oldRole) to \(newRole) is not specified for the reason: \(reason)")
             let transition = Transition(
                 at: now, from: oldRole, to: newRole, term: term, reason: reason, leader: newLeader)
             effects.append(.transition(transition))

@@ -35,7 +35,11 @@ package struct BackupStats: DiagnosticCheck {
                 .backupRetentionFailed, .notice,
                 "\(reporter.node) can't delete expired backups in \(destination): \(retentionFailure).",
                 on: [reporter.node], [Evidence("place", destination)],
-                effect: "Backups continue, and accumulate unless a lifecycle rule expires them.",
+                effect:
+                    """
+                    New backups are still written, but old ones accumulate unless a storage lifecycle rule \
+                    deletes them.
+                    """,
                 next: "journalctl -u parley | grep 'expired backups'  # on \(reporter.node)")
         ]
     }
@@ -44,7 +48,8 @@ package struct BackupStats: DiagnosticCheck {
         let wait = age ?? uptime
         guard failure != nil || isOverdue else { return [] }
         let last =
-            age.map { "the last one is \(formatDuration($0)) old" } ?? "there has been none since it started"
+            age.map { "the last backup is \(formatDuration($0)) old" }
+            ?? "no backup has been written since the node started"
         let detail =
             failure.map { "\(reporter.node) could not write a backup to \(destination): \($0); \(last)." }
             ?? "\(reporter.node) should write a backup every \(formatDuration(interval)), but \(last)."

@@ -13,7 +13,7 @@ package struct CertificateStats: DiagnosticCheck {
     private let subject, file: String
     private let expiry, warningTime: WallTime
 
-    /// `subject` is the issuer for a CRL, and `end` its next update.
+    /// For a CRL, `subject` is the issuer and `expiry` is the time of the next update.
     package init(
         _ kind: Kind = .certificate, subject: String = "", file: String, expiry: WallTime,
         warningTime: WallTime
@@ -33,9 +33,12 @@ package struct CertificateStats: DiagnosticCheck {
             : "expires in \(formatDuration(remaining))"
         let effect =
             switch kind {
-            case .certificate, .intermediate: "Once it has expired, clients and other nodes reject this node."
-            case .authority: "Once it has expired, all certificates that it has issued are rejected."
-            case .crl: "Its entries stay in force, but later revocations are unknown to this node."
+            case .certificate, .intermediate:
+                "Once the certificate has expired, clients and other nodes reject this node."
+            case .authority:
+                "Once the authority has expired, all certificates that it has issued are rejected."
+            case .crl:
+                "Certificates in the CRL stay revoked, but this node does not learn of later revocations."
             }
         let command = kind == .crl ? "crl -nextupdate -noout -in" : "storeutl -noout -text -certs"
         return [
@@ -59,7 +62,8 @@ package struct IgnoredCRLStats: DiagnosticCheck {
         [
             Finding(
                 .certificateInvalid, .warning, "On \(reporter.node), \(reason).", on: [reporter.node],
-                [Evidence("reason", reason)], effect: "The certificates that it lists are still accepted.",
+                [Evidence("reason", reason)],
+                effect: "The certificates that the ignored CRL revokes are still accepted.",
                 next: "systemctl reload parley  # on \(reporter.node), after correcting the file")
         ]
     }
@@ -70,18 +74,21 @@ package struct InvalidCertificateStats: DiagnosticCheck {
     private let reason: String
     private let isInUse: Bool
 
-    /// `isInUse` is false for a rejected reload.
+    /// `isInUse` is true if the problem is with the certificate in use, and false if it is with changed files
+    /// that the node refused to load.
     package init(reason: String, isInUse: Bool) { (self.reason, self.isInUse) = (reason, isInUse) }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
         [
             Finding(
                 .certificateInvalid, isInUse ? .critical : .warning,
-                isInUse ? "On \(reporter.node), \(reason)." : "\(reporter.node) did not reload: \(reason).",
+                isInUse
+                    ? "On \(reporter.node), \(reason)."
+                    : "\(reporter.node) did not reload its TLS files: \(reason).",
                 on: [reporter.node], [Evidence("reason", reason)],
                 effect: isInUse
-                    ? "Other nodes or clients reject its connections."
-                    : "It uses the previous files until it restarts.",
+                    ? "Other nodes or clients reject TLS connections with this node."
+                    : "The node keeps using the previous TLS files until it restarts.",
                 next: "systemctl reload parley  # on \(reporter.node), after correcting the file")
         ]
     }

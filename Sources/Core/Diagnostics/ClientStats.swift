@@ -2,7 +2,8 @@ package import Primitives
 
 /// Requests rejected in the last minute because of a server-side condition or failed authentication.
 package struct RejectionStats: DiagnosticCheck {
-    /// The minimum count that is reported. Every election causes a few rejections.
+    /// The minimum number of rejected requests that produces a finding. Fewer are normal, because every
+    /// election causes a few rejections.
     private static let threshold = 10
 
     private let counts: [String: Int]
@@ -31,7 +32,8 @@ package struct WatcherStats: DiagnosticCheck {
     private let behind, open: Int
     private let span: Instant.TimeAmount
 
-    /// `behind` of the `open` watches are lagging, and at least one has been lagging throughout `span`.
+    /// `open` is the number of open watches, and `behind` the number that are lagging. At least one watch has
+    /// been lagging for the whole of `span`.
     package init(behind: Int, open: Int, for span: Instant.TimeAmount) {
         (self.behind, self.open, self.span) = (behind, open, span)
     }
@@ -45,7 +47,10 @@ package struct WatcherStats: DiagnosticCheck {
                 on: [reporter.node], since: reporter.ago(span),
                 [Evidence("behind", behind), Evidence("open", open)],
                 effect:
-                    "Their clients see changes late, and a watch ends if its next revision is compacted.",
+                    """
+                    The clients of these watches see changes late. A watch ends if the next revision that it \
+                    needs is compacted.
+                    """,
                 next: "curl -s \(reporter.url)/metrics | grep parley_watch")
         ]
     }

@@ -32,7 +32,7 @@ package struct ClockStats: DiagnosticCheck {
 package struct PauseStats: DiagnosticCheck {
     private let length, ended: Instant.TimeAmount
 
-    /// The pause lasted `length` and ended `ended` ago.
+    /// `length` is the duration of the pause, and `ended` is the time since the pause ended.
     package init(length: Instant.TimeAmount, ended: Instant.TimeAmount) {
         (self.length, self.ended) = (length, ended)
     }
@@ -50,8 +50,8 @@ package struct PauseStats: DiagnosticCheck {
                 [Evidence("length_ms", length), Evidence("ended_ms_ago", ended)],
                 effect:
                     """
-                    Its clients had to wait; if it was the leader, all clients waited until a new one was \
-                    elected.
+                    The node's clients had to wait. If the node was the leader, all clients waited until a \
+                    new leader was elected.
                     """,
                 next:
                     "vmstat 1 5  # on \(reporter.node): check for swapping, CPU steal or a suspended machine"

@@ -5,11 +5,13 @@ package struct ConsistencyStats: DiagnosticCheck {
     /// A replica that has not been compared for longer than this is reported.
     private static let maxAge = Instant.TimeAmount.seconds(3_600)
 
-    /// The index of a mismatch in which no digest had a majority.
+    /// The log index at which the replicas' digests differed and no digest had a majority, or nil if that has
+    /// not happened.
     package var mismatchIndex: LogIndex?
-    /// The replicas' digests at that index.
+    /// Each replica's state digest at ``mismatchIndex``.
     package var digests: [(node: String, digest: UInt64)] = []
-    /// How long this replica has gone unverified while a comparison was possible.
+    /// How long this replica's state has not been compared with another replica's, although a comparison was
+    /// possible.
     package var age = Instant.TimeAmount.zero
 
     package init() {}
@@ -22,9 +24,9 @@ package struct ConsistencyStats: DiagnosticCheck {
             findings.append(
                 Finding(
                     .replicasDiverged, .critical,
-                    "The states of \(formatList(names)) have diverged, and none has a majority, so no "
-                        + "node was taken out of service. Decide which is right, and replace the others' "
-                        + "data.",
+                    "The states of \(formatList(names)) have diverged. No state is shared by a "
+                        + "majority, so no node was taken out of service. Decide which node has the "
+                        + "correct data, and replace the data of the others.",
                     on: names,
                     [Evidence("index", Int(clamping: mismatchIndex.rawValue))]
                         + digests.map { Evidence($0.node, hexadecimal($0.digest, digits: 16)) },

@@ -1,6 +1,7 @@
 package import Primitives
 
-// Checks on locks, queues, tasks and schedules. They use replicated state, so all nodes report the same.
+// Diagnostic checks on locks, queues, tasks and schedules. The checks read replicated state, so all nodes
+// report the same findings.
 
 /// A lock that has waiters.
 package struct LockStats: DiagnosticCheck {
@@ -89,8 +90,9 @@ package struct TaskStats: DiagnosticCheck {
     private let failures, tasks, completed: Int
     private let first: WallTime
 
-    /// `failures` attempts of `tasks` tasks failed while `completed` tasks succeeded. `last` and `reason`
-    /// describe the latest failure.
+    /// `failures` is the number of failed attempts, `tasks` the number of tasks that they belong to, and
+    /// `completed` the number of tasks that succeeded meanwhile. `last` and `reason` are the task and the
+    /// error of the latest failure.
     package init(
         kind: String, failures: Int, tasks: Int, completed: Int, first: WallTime, last: String,
         reason: String
@@ -125,7 +127,7 @@ package struct ScheduleStats: DiagnosticCheck {
 
     private let name: String
     private let due: WallTime
-    /// The task that was created but not yet claimed, or nil if none was created.
+    /// The task that the schedule created and that no worker has claimed yet, or nil if no task was created.
     private let task: String?
 
     package init(name: String, due: WallTime, task: String?) {

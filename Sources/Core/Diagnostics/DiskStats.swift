@@ -31,10 +31,13 @@ package struct DiskStats: DiagnosticCheck {
         guard let shortage else { return nil }
         let effect =
             hasReserve
-            ? "\(reporter.node) is using its reserved space; after that it leads only if no other node can."
+            ? """
+            \(reporter.node) is using its reserved disk space. Once that is used up, the node acts as \
+            leader only if no other node can.
+            """
             : """
-            \(reporter.node) leads only if no other node can; writes continue until a majority of the disks \
-            are full.
+            \(reporter.node) acts as leader only if no other node can. Writes continue until a \
+            majority of the nodes' disks are full.
             """
         return Finding(
             .diskFull, rejectsWrites ? .critical : .warning,
@@ -57,7 +60,8 @@ package struct DiskStats: DiagnosticCheck {
             next: "dmesg -T | tail  # on \(reporter.node)")
     }
 
-    /// Requires several slow syncs, because a single one may be caused by a process pause.
+    /// Returns a finding if the disk is slow. Several slow syncs are required, because a single one may be
+    /// caused by a process pause.
     private func slowFinding(_ reporter: ReportingNode) -> Finding? {
         guard slowSyncs >= 3, slowSyncs * 2 >= syncs else { return nil }
         let mean = Int(totalSyncTime.milliseconds) / syncs
@@ -66,7 +70,7 @@ package struct DiskStats: DiagnosticCheck {
             "The disk of \(reporter.node) takes \(mean) ms per sync; 10 ms or less is normal.",
             on: [reporter.node],
             [Evidence("syncs", syncs), Evidence("slow_syncs", slowSyncs), Evidence("mean_ms", mean)],
-            effect: "Writes take at least that long whenever this node is needed for a quorum.",
+            effect: "Each write takes at least one such disk sync whenever this node is needed for a quorum.",
             next: "iostat -x 1 3  # on \(reporter.node)")
     }
 }

@@ -108,7 +108,8 @@ package struct Finding: Sendable, Equatable {
         }
     }
 
-    /// Both ends of a link report the same problem, and all nodes report the same leader changes.
+    /// Returns whether two findings describe the same problem. For example, both ends of a link report the
+    /// same link problem, and all nodes report the same leader changes.
     private func isDuplicate(as other: Finding) -> Bool {
         guard code == other.code else { return false }
         if code == Code.leaderChanges.rawValue { return true }

@@ -1,4 +1,5 @@
-/// A non-member with a different cluster history that treats this node as a member of its own cluster.
+/// A node that is not a member but treats this node as a member of its own cluster. That node's data comes
+/// from a different bootstrap or restore.
 package struct ForeignCallerStats: DiagnosticCheck {
     private let url: String
 
@@ -13,7 +14,10 @@ package struct ForeignCallerStats: DiagnosticCheck {
                     + "bootstrap or restore. Stop the nodes with the wrong data, and move their data "
                     + "directories aside.",
                 on: [reporter.node], [Evidence("url", url)],
-                effect: "If both sides have a quorum, clients see different data on different nodes.",
+                effect:
+                    """
+                    If each of the two clusters has a quorum, clients see different data on different nodes.
+                    """,
                 next: "parley status --endpoints \(shellQuoted(url))")
         ]
     }

@@ -9,8 +9,8 @@ package struct KeyStats: DiagnosticCheck {
     private let writes, total, bytes: Int
     private let span: Instant.TimeAmount
 
-    /// Of the last `total` changes, made within `span`, `writes` were to this key, with values of up to
-    /// `bytes` bytes.
+    /// `total` is the number of recent changes to all keys, made within `span`. `writes` is the number of
+    /// changes to this key, and `bytes` is the size of its largest value.
     package init(key: String, writes: Int, total: Int, bytes: Int, span: Instant.TimeAmount) {
         (self.key, self.writes, self.total, self.bytes, self.span) = (key, writes, total, bytes, span)
     }
@@ -32,8 +32,8 @@ package struct KeyStats: DiagnosticCheck {
                     evidence,
                     effect:
                         """
-                        Every version is written to all disks, kept in the history and sent to the key's \
-                        watchers.
+                        Every version of the key is written to all disks, stored until compaction, and \
+                        sent to the key's watchers.
                         """,
                     next: next))
         }
@@ -43,7 +43,11 @@ package struct KeyStats: DiagnosticCheck {
                     .bigValues, .notice,
                     "The key '\(key)' was written \(writes) times within \(formatDuration(span)), "
                         + "with values up to \(formatBytes(bytes)).", evidence,
-                    effect: "Smaller writes queue behind them on every disk and link, and the history grows.",
+                    effect:
+                        """
+                        Smaller writes wait behind these large values on every disk and network link, and \
+                        old versions use space until compaction.
+                        """,
                     next: next))
         }
         return found

@@ -4,13 +4,14 @@ package import Primitives
 package struct LeaderStats: DiagnosticCheck {
     /// Only changes within this window are counted.
     package static let window = Instant.TimeAmount.seconds(900)
-    /// The minimum number of changes that is reported.
+    /// The minimum number of leader changes that produces a finding.
     private static let threshold = 4
 
     private let changes: [Instant.TimeAmount]
     private let causes: [String: Int]
 
-    /// `changes` holds the age of each change. `causes` counts this node's reasons for seeking a new leader.
+    /// `changes` holds the time since each leader change. `causes` counts, by cause, how often this node
+    /// sought a new leader.
     package init(changes: [Instant.TimeAmount], causes: [String: Int]) {
         self.changes = changes.filter { $0 <= Self.window }
         self.causes = causes
@@ -37,10 +38,10 @@ package struct LeaderStats: DiagnosticCheck {
 
     /// Descriptions of the Raft transition causes, with the old leader as their subject.
     private static let causeDescriptions = [
-        "election_timeout": "it was silent for an election timeout",
-        "leader_disconnected": "its connections closed, for example because its process exited",
-        "quorum_lost": "it lost contact with a quorum",
-        "transfer": "it transferred leadership",
+        "election_timeout": "the leader was silent for an election timeout",
+        "leader_disconnected": "the leader's connections closed, for example because its process exited",
+        "quorum_lost": "the leader lost contact with a quorum",
+        "transfer": "the leader transferred leadership",
     ]
     /// The names of the causes that have a description.
     package static var reasons: [String] { causeDescriptions.keys.sorted() }

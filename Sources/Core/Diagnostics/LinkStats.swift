@@ -10,7 +10,8 @@ package struct LinkStats: DiagnosticCheck {
         case inbound = "from"
     }
 
-    /// The round-trip time from which a link counts as slow. Followers wait half a second for their leader.
+    /// The round-trip time at which a link counts as slow. For comparison, followers wait half a second for a
+    /// message from their leader.
     private static let slowThreshold = Instant.TimeAmount.milliseconds(150)
     /// The throughput up to which a link counts as low-bandwidth, in bytes per second.
     private static let lowBandwidthThreshold = 1 << 20
@@ -48,7 +49,10 @@ package struct LinkStats: DiagnosticCheck {
                         Evidence("to", blocked == .outbound ? peer : reporter.node),
                     ],
                     effect:
-                        "If one of them is the leader, the other falls behind, which may cause elections.",
+                        """
+                        If one of the two nodes is the leader, the other falls behind, which may cause \
+                        elections.
+                        """,
                     next: "parley gossip detector --endpoints \(reporter.url)  # then check the firewalls")
             ]
         }
@@ -62,7 +66,10 @@ package struct LinkStats: DiagnosticCheck {
                     """,
                     on: nodes, [Evidence("rtt_ms", roundTrip)],
                     effect:
-                        "Writes take at least that long whenever the leader needs this link for a quorum.",
+                        """
+                        Each write takes at least one such round trip whenever the leader needs this link \
+                        for a quorum.
+                        """,
                     next: next))
         }
         if let bytesPerSecond, bytesPerSecond <= Self.lowBandwidthThreshold {
@@ -109,8 +116,8 @@ package struct DNSStats: DiagnosticCheck {
                 [Evidence("host", host), Evidence("took_ms", elapsed)],
                 effect: isResolved
                     ? """
-                    There is no impact until the address of \(peer) changes; reconnecting then takes that \
-                    much longer.
+                    There is no impact until the address of \(peer) changes. The slow DNS lookup then \
+                    delays reconnecting.
                     """
                     : "\(reporter.node) can't send anything to \(peer), unless it has a cached address.",
                 next: "time getent hosts \(shellQuoted(host))  # on \(reporter.node)")
@@ -122,7 +129,7 @@ package struct DNSStats: DiagnosticCheck {
 package struct FaultStats: DiagnosticCheck {
     private let faults: [String]
 
-    /// `faults` holds their descriptions.
+    /// `faults` holds a description of each active fault.
     package init(_ faults: [String]) { self.faults = faults }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {

@@ -35,13 +35,13 @@ package struct MembershipStats: DiagnosticCheck {
         /// acknowledged.
         package var hasVote: Bool
         package var queryResult: QueryResult
-        /// Whether other nodes report that they can reach it.
+        /// Whether other nodes report that they can reach this member.
         package var isReachableByOthers: Bool
-        /// The time since its last message, or nil if none was ever received.
+        /// The time since the member's last message, or nil if none was ever received.
         package var silence: Instant.TimeAmount?
-        /// How long no datagram has arrived from it even though it responds to queries.
+        /// How long no UDP datagram has arrived from the member, even though it responds to health queries.
         package var lostDatagrams: Instant.TimeAmount?
-        /// Its version, if known.
+        /// The member's version, if known.
         package var version: String?
 
         /// Creates a healthy voter.
@@ -50,7 +50,7 @@ package struct MembershipStats: DiagnosticCheck {
             (hasVote, queryResult, isReachableByOthers) = (true, .reported, false)
         }
 
-        /// A short silence may be transient, so it does not count.
+        /// Whether the member counts as down. A short silence does not count, because it may be transient.
         fileprivate var isDown: Bool {
             switch queryResult {
             case .reported, .tooOld, .rejected: false
@@ -63,7 +63,7 @@ package struct MembershipStats: DiagnosticCheck {
     package var peers: [Peer] = []
     /// The number of voters, including this node if it is one, and whether this node counts towards a quorum.
     package var voters = 1, hasVote = true
-    /// The leader known to this node, and how long there has been none.
+    /// The leader known to this node, and how long this node has been without a leader.
     package var leader: String?, leaderless = Instant.TimeAmount.zero
     /// This node's version.
     package var version = ""
@@ -97,7 +97,8 @@ package struct MembershipStats: DiagnosticCheck {
             case .tooOld:
                 "\(peer.name) could not be queried: it runs \(peer.version ?? "an earlier release")"
             case .wrongNode: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
-            case .foreignHistory: "\(peer.name) could not be queried: it has a different cluster history"
+            case .foreignHistory:
+                "\(peer.name) could not be queried: its data comes from a different bootstrap or restore"
             case .rejected(let status): "\(peer.name) could not be queried: it returned status \(status)"
             case .unreachable, .none: "\(peer.name) did not respond, so its own findings are missing"
             }
@@ -154,7 +155,8 @@ package struct MembershipStats: DiagnosticCheck {
     private var quorumImpact: String {
         let spare = availableVoters - quorum
         if spare < 0 {
-            return "With this and other nodes missing, the cluster has no quorum and can't accept writes."
+            return
+                "This node and others are unavailable, so the cluster has no quorum and can't accept writes."
         }
         return spare == 0
             ? "Writes continue, but will stop if one more node fails."
@@ -195,7 +197,10 @@ package struct MembershipStats: DiagnosticCheck {
             return Finding(
                 .linkCut, .warning, "\(reporter.node) can't reach \(peer.name), although other nodes can.",
                 on: [reporter.node, peer.name], since: since, evidence,
-                effect: "If one of them is the leader, the other falls behind, which may cause elections.",
+                effect:
+                    """
+                    If one of the two nodes is the leader, the other falls behind, which may cause elections.
+                    """,
                 next: "parley gossip detector --endpoints \(reporter.url)  # then check the firewalls")
         }
         if case .unreachable(let reason) = peer.queryResult {
@@ -216,7 +221,11 @@ package struct MembershipStats: DiagnosticCheck {
             .datagramsLost, .warning,
             "\(peer.name) responds to \(reporter.node) over TCP, but no UDP datagrams get through.",
             on: [reporter.node, peer.name], since: reporter.ago(span), [Evidence("url", peer.url)],
-            effect: "Events, broadcasts and snapshots don't reach it, and its clock is not checked.",
+            effect:
+                """
+                Gossip events, broadcasts and global snapshots don't reach the peer, and its clock is not \
+                checked.
+                """,
             next: "ss -lun  # on \(peer.name): its port must also be open for UDP, including in firewalls")
     }
 
@@ -233,7 +242,7 @@ package struct MembershipStats: DiagnosticCheck {
                 .versionsDiffer, .notice, "The nodes run different versions: \(formatList(runs)).",
                 on: nodes.values.joined().sorted(),
                 sorted.map { Evidence($0.key, $0.value.sorted().joined(separator: ",")) },
-                effect: "Features of the newer version are rejected until all nodes run it.",
+                effect: "Requests that need the newer version are rejected until all nodes run that version.",
                 next: "parley members --endpoints \(reporter.url)")
         ]
     }
@@ -252,7 +261,10 @@ package enum ReplicaStats: DiagnosticCheck {
             return [
                 Finding(
                     .noVote, .warning, "\(reporter.node) has no vote yet: \(reason).", on: [reporter.node],
-                    effect: "It does not count towards a quorum, so the cluster tolerates one failure fewer.",
+                    effect:
+                        """
+                        The node does not count towards a quorum, so the cluster tolerates one failure fewer.
+                        """,
                     next: "curl '\(reporter.url)/readyz?verbose'")
             ]
         case .behind(let peer, let entries, let span):
@@ -264,7 +276,10 @@ package enum ReplicaStats: DiagnosticCheck {
                     since: span.map { reporter.ago($0) },
                     [Evidence("entries", entries), Evidence("lag_ms", span)],
                     effect:
-                        "Its stale reads return old data, and it can't become leader until it has caught up.",
+                        """
+                        Stale reads on the lagging node return old data, and the node can't become leader \
+                        until it has caught up.
+                        """,
                     next: "parley members --endpoints \(reporter.url)")
             ]
         }

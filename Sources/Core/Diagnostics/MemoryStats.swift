@@ -6,7 +6,7 @@ package struct MemoryStats: DiagnosticCheck {
     /// The estimated bytes by category, the largest first.
     private let categories: [(name: String, bytes: Int)]
 
-    /// Use of `warning` bytes or more is reported as low memory.
+    /// `warning` is the memory use, in bytes, at which a low-memory finding is reported.
     package init(
         used: Int, warning: Int, limit: Int, isFull: Bool, categories: [(name: String, bytes: Int)] = []
     ) {
@@ -31,14 +31,15 @@ package struct MemoryStats: DiagnosticCheck {
                     work.
                     """
                     : """
-                    History is compacted early; if use keeps growing, writes that consume memory will be \
-                    rejected.
+                    Old revisions are compacted early. If memory use keeps growing, writes that \
+                    consume memory will be rejected.
                     """,
                 next: nextStep(at: reporter.url))
         ]
     }
 
-    /// A command for the largest category that an operator can shrink.
+    /// Returns a suggested command for reducing the largest category of memory use that an operator can
+    /// shrink.
     private func nextStep(at url: String) -> String {
         let compaction = "curl -X PATCH '\(url)/compaction?max_age=1m'"
         let steps = [
@@ -57,7 +58,8 @@ package struct MemoryStats: DiagnosticCheck {
 package struct DescriptorStats: DiagnosticCheck {
     private let open, limit, connections, maxConnections: Int
 
-    /// Some descriptors are reserved for peers and files; the rest are available for connections.
+    /// `limit` is the file descriptor limit. Some descriptors are reserved for peers and files, and the rest
+    /// are available for client connections.
     package init(open: Int, limit: Int, connections: Int, maxConnections: Int) {
         (self.open, self.limit) = (open, limit)
         (self.connections, self.maxConnections) = (connections, maxConnections)

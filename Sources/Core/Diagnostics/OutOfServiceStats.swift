@@ -16,7 +16,7 @@ package struct OutOfServiceStats: DiagnosticCheck {
         var finding = Finding(
             .nodeDiverged, .critical, "\(reporter.node) is out of service: \(reason); \(advice).",
             on: [reporter.node], [Evidence("data_directory", directory)],
-            effect: "It rejects client requests with 503. Its data is kept.",
+            effect: "The node rejects client requests with status 503. Its data directory is kept.",
             next:
                 """
                 mv \(shellQuoted(path)) \(shellQuoted(path + ".old"))  # on \(reporter.node), while it is \

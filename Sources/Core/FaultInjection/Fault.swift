@@ -10,9 +10,9 @@ public struct Fault: Sendable, Equatable {
         case link(from: NodeID?, to: NodeID?, LinkEffect)
         /// A network partition.
         case partition(Partition)
-        /// Pauses a node. The node applies this itself; no link is affected.
+        /// Pauses a node. The paused node applies the fault itself, and no link is affected.
         case pause(NodeID)
-        /// Delays each of a node's log writes by the given time. The node applies this itself.
+        /// Delays each of a node's log writes by the given time. The affected node applies the fault itself.
         case slowDisk(NodeID, Instant.TimeAmount)
     }
 

@@ -120,8 +120,8 @@ public struct FaultTable: Sendable {
         entries.contains { $0.fault.expires > now && $0.blocks(from, to) }
     }
 
-    /// Counts an incoming message that was dropped because its link is blocked, which the sender did not
-    /// know.
+    /// Counts an incoming message that this node dropped because the link is blocked. Such a message arrives
+    /// when its sender does not know of the fault.
     public mutating func recordBlocked(_ from: NodeID, _ to: NodeID, at now: Instant) {
         guard
             let index = entries.firstIndex(where: { $0.fault.expires > now && $0.blocks(from, to) })
@@ -213,7 +213,8 @@ extension FaultTable.Entry {
     ) -> (isLost: Bool, isDouble: Bool, isReordered: Bool, due: Instant) {
         var state = linkStates[link] ?? LinkRandomState(effect.seed, link)
         defer { linkStates[link] = state }
-        // Draw every value for every message, so that no decision depends on the outcome of another.
+        // Draw all random values for every message, even unused ones, so that one decision does not shift the
+        // random sequence of another.
         let isLost = state.drop.nextBool(effect.drop)
         let isDouble = state.duplicate.nextBool(effect.duplicate)
         let isReordered = state.reorder.nextBool(effect.reorder)

@@ -1,6 +1,7 @@
 internal import Primitives
 
-/// Push, anti-entropy and receipts.
+/// The dissemination of events: pushing new events to peers, repairing losses by anti-entropy, and sending
+/// delivery receipts to an event's origin.
 extension EventGossip {
     /// Pushes new events to random peers, starting with those that were pushed least often.
     mutating func push(at now: Instant, into effects: inout [Effect]) {
@@ -101,7 +102,8 @@ extension EventGossip {
 
     // MARK: Anti-entropy
 
-    /// Sends a digest of as many streams as fit in a datagram, starting where the previous digest ended.
+    /// Sends a digest, which lists the events that this node has seen from each publishing process (stream).
+    /// The digest covers as many streams as fit in a datagram, starting where the previous digest ended.
     mutating func sendDigest(to peer: NodeID, wantsReply: Bool, into effects: inout [Effect]) {
         var digest = EventDigest(wantsReply: wantsReply, first: cursor, last: .last, streams: [])
         // The header is a kind, a Boolean, and four varints of at most ten bytes each.
@@ -161,8 +163,8 @@ extension EventGossip {
         }
     }
 
-    /// Records that a peer has received this node's events. Acknowledges all receipts, even for events that
-    /// are no longer stored.
+    /// Records that a peer has received events that this node published. Acknowledges all receipts, even for
+    /// events that are no longer stored.
     mutating func recordReceipts(_ receipts: [EventReceipt], from peer: NodeID, into effects: inout [Effect])
     {
         for receipt in receipts {

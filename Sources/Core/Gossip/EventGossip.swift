@@ -3,7 +3,7 @@
 
 public import Primitives
 
-/// The event gossip state of one node. Each process of a node delivers each event at most once.
+/// The event gossip state of one node. Between two restarts, a node delivers each event at most once.
 ///
 /// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
 public struct EventGossip: Sendable {
@@ -19,8 +19,8 @@ public struct EventGossip: Sendable {
         var event: Event
         /// The number of remaining rounds in which the event is pushed.
         var pushesLeft: Int
-        /// When to send the next receipt to the origin, and the backoff after that. Nil once it is
-        /// acknowledged.
+        /// When to send the next receipt to the event's origin, and the backoff after that. Nil once the
+        /// origin has acknowledged the receipt.
         var receipt: (at: Instant, wait: Instant.TimeAmount)?
         /// The nodes that have sent a receipt. Used only at the origin.
         var reached: [NodeID: EventCoverage.Entry] = [:]
@@ -35,7 +35,7 @@ public struct EventGossip: Sendable {
 
     /// This node's ID.
     public let localID: NodeID
-    /// This node's process number.
+    /// The number that identifies this run of the node. It increases with every restart.
     public let process: UInt64
     /// The settings.
     public let options: EventOptions
@@ -53,11 +53,11 @@ public struct EventGossip: Sendable {
     var origins: Set<NodeID>
     var random: SeededRandom
     var rounds: UInt64 = 0
-    /// The stream at which the next digest starts, if not all streams fit into one.
+    /// The stream at which the next digest starts, if not all streams fit into one digest.
     var cursor = EventStream.first
     private var published: UInt64 = 0
-    /// The positions of the newest event received and the newest event dropped. A reader whose position is
-    /// before the latter has missed events.
+    /// The arrival positions of the newest event received and of the newest event dropped. A reader whose
+    /// position is before `lastDroppedPosition` has missed events.
     public private(set) var lastPosition: UInt64 = 0, lastDroppedPosition: UInt64 = 0
 
     /// Creates an empty store that exchanges events with the given peers.
@@ -254,12 +254,14 @@ public struct EventGossip: Sendable {
         _ = counters.insert(id.counter)
         let index = seen.firstIndex { $0.stream > id.stream } ?? seen.count
         seen.insert((id.stream, counters), at: index)
-        // Remember only two processes per node: the current one and the previous one.
+        // Remember the seen events of only two runs of each node: the current process and the one before its
+        // last restart.
         let processes = seen.filter { $0.stream.origin == id.origin }
         if processes.count > 2 { seen.removeAll { $0.stream == processes[0].stream } }
     }
 
-    /// Returns whether a stream's process is older than the two that are remembered for its node.
+    /// Returns whether a stream comes from a process that is older than the two most recent processes of its
+    /// node, which are the only ones tracked.
     func isStale(_ stream: EventStream) -> Bool {
         let processes = seen.filter { $0.stream.origin == stream.origin }
         return processes.count >= 2 && stream.process < processes[0].stream.process

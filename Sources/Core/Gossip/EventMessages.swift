@@ -19,8 +19,8 @@ struct EventFragment: Equatable, Sendable {
     }
 }
 
-/// A summary of the events that a node has seen in the streams `first...last`. Streams in that range that are
-/// not listed are unknown to it.
+/// A summary of the events that a node has seen in the streams `first...last`. If a stream in that range is
+/// not listed, the node has seen none of its events.
 struct EventDigest: Equatable, Sendable {
     var wantsReply: Bool
     var first, last: EventStream

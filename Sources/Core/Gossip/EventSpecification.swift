@@ -6,7 +6,7 @@ public import Primitives
 public enum EventState: String, SpecifiedState {
     /// The node has no record of the event.
     case unknown
-    /// Some of its fragments have arrived.
+    /// Some of the event's fragments have arrived.
     case gathering
     /// The event is stored, and is pushed to a few peers in each round.
     case spreading
@@ -44,14 +44,15 @@ public enum EventCause: String, SpecifiedCause {
     /// The condition under which the transition happens.
     public var condition: String {
         switch self {
-        case .published: "a client publishes it on this node"
-        case .part: "a part arrives, but others are still missing"
-        case .whole: "the last missing part arrives"
+        case .published: "a client publishes the event on this node"
+        case .part: "a part of the event arrives, but other parts are still missing"
+        case .whole: "the last missing part of the event arrives"
         case .pushed: "the event has been pushed for the configured number of rounds"
-        case .expired: "its time to live expires"
-        case .evicted: "its space is needed for newer events"
-        case .abandoned: "the remaining parts did not arrive in time"
-        case .givenUp: "there are too many gaps in the events from its origin"
+        case .expired: "the event's time to live expires"
+        case .evicted: "the event is evicted to free space for newer events"
+        case .abandoned: "the remaining parts of the event did not arrive in time"
+        case .givenUp:
+            "too many events from the same origin are missing, so the node stops waiting for this event"
         }
     }
 
@@ -82,10 +83,11 @@ public enum EventMessageKind: UInt8, SpecifiedMessage {
     /// A description of the message.
     public var meaning: String {
         switch self {
-        case .part: "an event, or a part of a long one"
+        case .part: "carries an event, or one part of a large event"
         case .digest: "lists the events that the sender has, so that the receiver can send the missing ones"
-        case .receipts: "reports to the origin which events the sender received, and after how many hops"
-        case .noted: "acknowledges receipts"
+        case .receipts:
+            "reports to the publishing node which of its events the sender received, and after how many hops"
+        case .noted: "confirms that the publishing node has received the delivery receipts"
         }
     }
 }

@@ -2,9 +2,9 @@ public import Primitives
 
 /// Identifies an event by its origin node, that node's process, and a sequence number.
 public struct EventID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The node that published it.
+    /// The node that published the event.
     public var origin: NodeID
-    /// The origin's process number.
+    /// The number that identifies the run of the origin node. It increases with every restart.
     public var process: UInt64
     /// The sequence number within that process, starting at 1.
     public var counter: UInt64
@@ -46,16 +46,16 @@ public struct Event: Equatable, Sendable {
     public var body: [UInt8]
     /// How long after publication the event expires.
     public var ttl: Instant.TimeAmount
-    /// The number of hops that it took to reach this node. Zero at its origin.
+    /// The number of hops that the event took to reach this node. Zero on the node that published it.
     public var hops: Int
-    /// Its age on arrival: the time it spent on other nodes, excluding network transit.
+    /// The event's age on arrival: the time it spent on other nodes, excluding network transit.
     public var age: Instant.TimeAmount
-    /// When it arrived.
+    /// When the event arrived on this node.
     public var received: Instant
-    /// Its position in this node's arrival order, starting at 1.
+    /// The event's position in this node's arrival order, starting at 1.
     public var position: UInt64
 
-    /// When it expires on this node.
+    /// When the event expires on this node.
     public var expires: Instant { received + (ttl - age) }
 }
 
@@ -123,7 +123,8 @@ public struct EventCounters: Equatable, Sendable {
     public var published: UInt64 = 0, delivered: UInt64 = 0, duplicates: UInt64 = 0
     /// Events dropped because they expired, and because the store was full.
     public var expired: UInt64 = 0, evicted: UInt64 = 0
-    /// Missing events that will no longer be accepted, because too many gaps were open.
+    /// Missing events that this node stopped waiting for, because the sequence numbers from their origin had
+    /// too many gaps.
     public var skipped: UInt64 = 0
     /// Anti-entropy exchanges started, and events resent to peers that lacked them.
     public var comparisons: UInt64 = 0, repairs: UInt64 = 0
@@ -131,6 +132,6 @@ public struct EventCounters: Equatable, Sendable {
     public var sent: UInt64 = 0, bytesSent: UInt64 = 0, bytesReceived: UInt64 = 0
     /// Malformed datagrams, datagrams from unknown nodes, and events published by unknown nodes.
     public var malformed: UInt64 = 0, unknownSenders: UInt64 = 0, unknownOrigins: UInt64 = 0
-    /// Events from a process older than its node's two most recent ones.
+    /// Events that were ignored because their origin node has restarted at least twice since publishing them.
     public var stale: UInt64 = 0
 }

@@ -1,7 +1,7 @@
 /// The local health multiplier, where 0 is healthy (Lifeguard, section IV-A).
 ///
-/// If a node's probes fail without nacks from its helpers, or it has to refute a suspicion, it is probably
-/// the slow node itself. It then gives its peers more time.
+/// A node is probably slow itself if its probes fail and even its indirect-probe helpers send no nacks, or if
+/// it has to refute a suspicion. The node then lengthens its probe timeouts.
 struct LocalHealth: Sendable {
     private(set) var score = 0
     let maxScore: Int

@@ -17,8 +17,8 @@ public enum MemberState: UInt8, Comparable, Sendable, CaseIterable {
     public static func < (a: MemberState, b: MemberState) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// A member's incarnation: its process number, then the number of refutations by that process (SWIM, section
-/// 4.2). Only the member itself creates a new incarnation.
+/// A member's incarnation: a process number, which increases with every restart, and the number of suspicions
+/// that this process has refuted (SWIM, section 4.2). Only the member itself creates a new incarnation.
 public struct Incarnation: Hashable, Comparable, Sendable {
     /// Increases with every restart of the node. Zero if unknown.
     public var process: UInt64
@@ -56,7 +56,8 @@ struct GossipUpdate: Equatable, Sendable {
 
 /// The reason why a node changed its view of a member.
 public enum TransitionCause: Equatable, Sendable {
-    /// No direct or indirect ack arrived in time. `nacks` helpers reported that they got no response either.
+    /// No direct or indirect ack arrived in time. `nacks` is the number of indirect-probe helpers that
+    /// reported that they got no response either.
     case probeFailed(sequence: UInt32, helpers: [NodeID], nacks: Int)
     /// A peer gossiped an update that originated at `source`.
     case gossip(from: NodeID, source: NodeID)
@@ -66,7 +67,7 @@ public enum TransitionCause: Equatable, Sendable {
     case selfReported
     /// The suspicion timed out. The listed nodes had found the member unreachable.
     case suspicionExpired(by: [NodeID])
-    /// The given node reported a new process of the member.
+    /// The given node reported that the member has restarted.
     case restarted(from: NodeID)
     /// This node refuted the claim by `source` that it is suspect or dead.
     case selfRefuted(to: MemberState, source: NodeID)

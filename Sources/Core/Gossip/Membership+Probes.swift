@@ -41,7 +41,7 @@ extension Membership {
         send(.ping(number), to: target, at: now, into: &effects)
     }
 
-    /// An unanswered probe of a dead member updates only the link's reachability.
+    /// Ends an unanswered probe of a dead member. Only the member's recorded reachability is updated.
     private mutating func finishDeadProbe() {
         guard let target = deadProbe?.target, let index = index(of: target) else { return }
         deadProbe = nil
@@ -96,7 +96,8 @@ extension Membership {
         members[index].reachedIndirectly = probe.isAckedIndirectly
         if probe.isAckedIndirectly {
             health.adjust(-1)
-            // One miss may be a lost datagram, so probe again next. Two misses indicate a broken link.
+            // One missed direct ack may be just a lost datagram, so probe the same member again in the next
+            // period. Two misses indicate a broken link.
             if missed == 1 { retryTarget = probe.target }
             return
         }
@@ -191,7 +192,8 @@ extension Membership {
         }
         counters.pingRequestsServed += 1
         let localSequence = nextSequence()
-        // About this much of the requester's period remains, and the nack must arrive before it ends.
+        // Estimate how much of the requester's probe period remains. The nack must reach the requester before
+        // that period ends.
         let remaining = options.period - min(options.probeTimeout, options.period)
         indirectProbes.append(
             IndirectProbe(

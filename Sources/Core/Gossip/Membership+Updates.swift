@@ -89,8 +89,8 @@ extension Membership {
         members[index].confirmers = suspicions[suspicion].confirmers
     }
 
-    /// Pings suspects whose suspicion is about to time out. In a small or lossy cluster they may not have
-    /// learned of it.
+    /// Pings suspects whose suspicion is about to time out. In a small or lossy cluster, a suspect may not
+    /// have learned that it is suspected.
     mutating func pingSuspects(at now: Instant, into effects: inout [Effect]) {
         for index in suspicions.indices where suspicions[index].nextPing <= now {
             suspicions[index].recordPing(at: now)
@@ -115,7 +115,8 @@ extension Membership {
     private mutating func respond(to update: GossipUpdate, at now: Instant, into effects: inout [Effect]) {
         guard update.overrides(isLeaving ? .left : .alive, incarnation) else { return }
         if isPlanted(.nobodyObjects) { return }
-        // An earlier process may have a higher number if the clock was set back.
+        // Adopt the update's process number. If the clock was set back, an earlier run of this node may have
+        // had a higher number than the current run.
         incarnation = Incarnation(
             process: update.incarnation.process, refutation: update.incarnation.refutation + 1)
         updates.add(localUpdate)

@@ -30,7 +30,7 @@ public struct Membership: Sendable {
         var smoothed: Instant.TimeAmount?
         /// The number of consecutive probes without a direct ack, or nil if it was never probed.
         var missed: Int?
-        /// When the first of those probes was sent.
+        /// When the first of the consecutive unacknowledged probes was sent.
         var missedSince: Instant?
         /// Whether the last probe got an indirect ack.
         var reachedIndirectly = false
@@ -264,8 +264,8 @@ public struct Membership: Sendable {
         members[index].phi.recordArrival(at: now)
     }
 
-    /// Sends a message with as many piggybacked updates as fit. If the recipient is not considered alive,
-    /// that update goes first so that it can refute it (Lifeguard's buddy system).
+    /// Sends a message with as many piggybacked updates as fit. If the recipient is not considered alive, the
+    /// update that says so goes first, so that the recipient can refute it (Lifeguard's buddy system).
     mutating func send(
         _ body: MembershipMessage.Body, to peer: NodeID, at now: Instant, into effects: inout [Effect]
     ) {

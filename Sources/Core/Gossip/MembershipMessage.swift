@@ -72,7 +72,8 @@ struct MembershipMessage: Equatable, Sendable {
 }
 
 extension Incarnation {
-    /// Rejects the maximum refutation count, because the member could not refute it with a higher one.
+    /// Decodes an incarnation. Rejects the maximum refutation count, because the member could not refute such
+    /// an update with a higher count.
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let process = try reader.varint()
         guard let refutation = UInt32(exactly: try reader.varint()), refutation < .max else {

@@ -23,7 +23,7 @@ public struct MembershipOptions: Sendable, Equatable {
     public var deadProbeEvery = 4
     /// The maximum local health score (Lifeguard's S). Timeouts grow by a factor of up to 1 plus this value.
     public var maxHealthScore = 8
-    /// A wake-up that is later than this counts as a pause.
+    /// If a timer fires late by more than this time, the node considers itself to have been paused.
     public var pauseThreshold = Instant.TimeAmount.milliseconds(250)
     /// How long a node keeps reporting its last pause to its peers.
     public var pauseReportDuration = Instant.TimeAmount.seconds(60)

@@ -16,7 +16,7 @@ public struct MembershipCounters: Equatable, Sendable {
     public var finalPings: UInt64 = 0
     /// Members that became suspect, and suspicions that the member refuted.
     public var suspicions: UInt64 = 0, suspicionsRefuted: UInt64 = 0
-    /// Members declared dead, and those whose same process later turned out to be alive.
+    /// Members declared dead, and members that turned out to be alive afterwards without having restarted.
     public var deaths: UInt64 = 0, deathsRefuted: UInt64 = 0
     /// The number of times that this node refuted being suspect or dead.
     public var selfRefutations: UInt64 = 0
@@ -46,7 +46,8 @@ public enum Diagnosis: String, Sendable {
     case healthy
     /// The member responds, and reports a recent pause.
     case paused
-    /// This node receives the member's messages but no acks, so its own datagrams are not arriving.
+    /// This node receives the member's messages but no acks, so this node's datagrams are not reaching the
+    /// member.
     case onewayTo = "oneway_to"
     /// Other nodes reach the member, but this node receives nothing from it. The inbound direction, or both,
     /// are blocked.
@@ -96,12 +97,12 @@ public struct MemberView: Sendable {
 public struct MembershipView: Sendable {
     /// The node whose view this is.
     public var localID: NodeID
-    /// That node's incarnation.
+    /// The incarnation of the local node.
     public var incarnation: Incarnation
-    /// That node's local health score (Lifeguard), where 0 is healthy. Timeouts grow by a factor of 1 plus
-    /// the score.
+    /// The local node's health score (Lifeguard), where 0 is healthy. Timeouts grow by a factor of 1 plus the
+    /// score.
     public var health: Int
-    /// That node's last pause, and when it ended.
+    /// The length of the local node's last pause, and when the pause ended.
     public var lastPause: (length: Instant.TimeAmount, ended: Instant)?
     /// The other members, ordered by ID.
     public var members: [MemberView]

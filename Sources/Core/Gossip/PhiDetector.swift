@@ -18,9 +18,11 @@ public struct PhiDetector: Sendable {
         case hopeless
     }
 
-    /// The level that one silence in a thousand reaches.
+    /// The phi value at which a peer counts as doubtful. A live peer's silence lasts this long once in a
+    /// thousand times.
     public static let doubtful = 3.0
-    /// The level that one silence in a hundred million reaches.
+    /// The phi value at which a peer counts as failed. A live peer's silence lasts this long once in a
+    /// hundred million times.
     public static let hopeless = 8.0
     /// The number of intervals that are kept.
     static let window = 64
@@ -55,7 +57,8 @@ public struct PhiDetector: Sendable {
         guard let last, intervals.count >= Self.minSamples else { return nil }
         let mean = intervals.reduce(0, +) / Double(intervals.count)
         let variance = intervals.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / Double(intervals.count)
-        // Use at least a fifth of the mean, because a short run of equal intervals understates the variance.
+        // Use a standard deviation of at least a fifth of the mean, because a short run of equal intervals
+        // understates the variance.
         let deviation = max(Self.minDeviation, mean / 5, variance.squareRoot())
         let y = (Double((now - last).nanoseconds) / 1e9 - mean) / deviation
         // The normal distribution's tail by the logistic approximation, as in Akka's detector: 1 / (1 + e^x).

@@ -36,20 +36,27 @@ extension TransitionCause {
         public var condition: String {
             switch self {
             case .probeFailed: "neither a direct nor an indirect probe was acknowledged in time"
-            case .rumour: "a peer gossiped a later state of the same incarnation, or a later incarnation"
-            case .refuted: "the member refuted an update about its process with a higher incarnation"
+            case .rumour:
+                """
+                a peer gossiped an update that takes precedence: a higher incarnation, or a more severe \
+                state in the same incarnation
+                """
+            case .refuted: "the member refuted a claim about its state by announcing a higher incarnation"
             case .ownWord: "the member itself announced that it is leaving"
             case .suspicionExpired:
                 "the suspicion timed out; confirmations from other nodes shorten the timeout"
-            case .restarted: "a new process of the member was reported"
+            case .restarted: "the member was reported to have restarted"
             case .objected:
-                "this node was reported to be in that state, and refutes it with a higher incarnation"
+                """
+                another node reported this node as suspect or dead, and this node refutes that with a higher \
+                incarnation
+                """
             case .told: "this node is shutting down, and announces that it is leaving"
             }
         }
 
-        /// The state transitions that this cause triggers. A state leads to itself if the member's process
-        /// has changed.
+        /// The state transitions that this cause triggers. A transition from a state to itself means that the
+        /// member has restarted.
         public var steps: [SpecifiedStep<MemberState>] {
             switch self {
             case .probeFailed: [.init(.alive, .suspect)]

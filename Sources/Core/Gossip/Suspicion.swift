@@ -10,7 +10,7 @@ struct Suspicion: Sendable {
     private let minTimeout, maxTimeout: Instant.TimeAmount
     /// The number of pings still to be sent to the member before it is declared dead.
     private var remainingPings: Int
-    /// The interval between those pings.
+    /// The interval between the final pings to the suspect.
     private let pingInterval: Instant.TimeAmount
     /// The number of confirmations, after the first report, that reduce the timeout to its minimum.
     private let expectedConfirmations: Int

@@ -26,7 +26,9 @@ struct ChunkDecoder: Sendable {
                 else { return false }
                 let size = try self.size(input.span, line, limits)
                 offset = line.upperBound + 2
-                if size > limit - body.count { throw ProtocolError(.contentTooLarge, "the body is too long") }
+                if size > limit - body.count {
+                    throw ProtocolError(.contentTooLarge, "the request body is too long")
+                }
                 state = size == 0 ? .trailers : .data(left: size)
             case .data(let left):
                 let count = min(left, input.count - offset)
@@ -43,7 +45,7 @@ struct ChunkDecoder: Sendable {
                 guard
                     let line = try ChunkDecoder.line(
                         input, at: offset, limit: max(0, limits.trailers - trailerBytes),
-                        ProtocolError(.fieldsTooLarge, "the trailers are too long"))
+                        ProtocolError(.fieldsTooLarge, "the trailer fields of the chunked body are too long"))
                 else { return false }
                 offset = line.upperBound + 2
                 if line.isEmpty { return true }
@@ -63,7 +65,9 @@ struct ChunkDecoder: Sendable {
         let found = firstLineFeed(input.span, from: start)
         guard (found ?? input.count) - start <= limit + 1 else { throw tooLong }
         guard let found else { return nil }
-        guard found > start, input[found - 1] == 13 else { throw .bad("a line does not end in CR LF") }
+        guard found > start, input[found - 1] == 13 else {
+            throw .bad("a line in the chunked body does not end in CR LF")
+        }
         return start..<found - 1
     }
 

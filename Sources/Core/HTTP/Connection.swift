@@ -17,17 +17,17 @@ public struct Connection: Sendable {
 
     /// The state of the current request.
     enum Phase: Sendable, Equatable {
-        /// Can become: length, chunks, ready (head complete), responding (rejected), ended.
+        /// Reading the request head. Next: length, chunks, ready (no body), responding (rejected) or ended.
         case head
-        /// Can become: ready (body complete), ended.
+        /// Reading a body with a `Content-Length`. Next: ready (body complete) or ended.
         case length(left: Int)
-        /// Can become: ready (body complete), ended.
+        /// Reading a chunked body. Next: ready (body complete) or ended.
         case chunks
-        /// Can become: responding (passed to the handler).
+        /// The request is complete. Next: responding, once it is passed to the handler.
         case ready
-        /// Can become: head (response complete), streaming, ended.
+        /// Waiting for the handler's response. Next: head (response complete), streaming or ended.
         case responding
-        /// Can become: head (stream complete), ended.
+        /// Sending a streamed response. Next: head (stream complete) or ended.
         case streaming
         /// No more requests. The connection only flushes, lingers and closes.
         case ended
@@ -38,7 +38,7 @@ public struct Connection: Sendable {
     var phase = Phase.head
     private let addressOnly = AddressOnlyMarker()
 
-    // Input. Unread bytes start at `cursor`.
+    // Input buffer. Unread bytes start at `cursor`.
     private var input: [UInt8] = []
     private var cursor = 0
     private var parser = HeadParser()
@@ -195,7 +195,7 @@ extension Connection {
         }
         bodyLimit = limits.bodyLimit(of: request.path)
         if case .length(let length) = parser.framing, length > bodyLimit {
-            throw ProtocolError(.contentTooLarge, "the body is too long")
+            throw ProtocolError(.contentTooLarge, "the request body is too long")
         }
         if let rejection = admission?(request) {
             reject(rejection, at: context)

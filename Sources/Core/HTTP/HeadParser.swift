@@ -81,8 +81,8 @@ struct HeadParser: Sendable {
             authority = host.lowerBound - fieldsStart..<host.upperBound - fieldsStart
         }
         let path = path.isEmpty ? [UInt8(ascii: "/")] : copy(path)
-        // Hand the lines to the request now, while they are in the CPU cache, instead of releasing them after
-        // the response.
+        // Release the parser's reference to the header lines now, while they are in the CPU cache, rather
+        // than after the response.
         defer { lines = [] }
         return Request(
             method: method, path: path, query: copy(query), minorVersion: minorVersion,
@@ -110,7 +110,9 @@ struct HeadParser: Sendable {
             scanned = bytes.count
             return nil
         }
-        guard found > line, bytes[found - 1] == 13 else { throw .bad("a line does not end in CR LF") }
+        guard found > line, bytes[found - 1] == 13 else {
+            throw .bad("the request line or a header line does not end in CR LF")
+        }
         let content = line..<found - 1
         line = found + 1
         scanned = line
@@ -137,7 +139,7 @@ struct HeadParser: Sendable {
         guard !target.isEmpty, offset < end, bytes[offset] == 32 else { throw HeadParser.badRequestLine }
         try parseVersion(bytes, offset + 1..<end)
         guard let method = HeadParser.method(bytes, token) else {
-            throw ProtocolError(.notImplemented, "unknown method")
+            throw ProtocolError(.notImplemented, "unknown HTTP method")
         }
         guard method != .connect else {
             throw ProtocolError(.notImplemented, "the CONNECT method is not supported")
@@ -198,14 +200,14 @@ struct HeadParser: Sendable {
             guard equals(bytes, start..<scheme, "http") || equals(bytes, start..<scheme, "https"),
                 end - scheme > 3, bytes[scheme + 1] == UInt8(ascii: "/"),
                 bytes[scheme + 2] == UInt8(ascii: "/")
-            else { throw .bad("the target is neither a path nor an http URL") }
+            else { throw .bad("the request target is neither a path nor an http URL") }
             let authority = scheme + 3
             start = authority
             while start < end, bytes[start] != UInt8(ascii: "/"), bytes[start] != UInt8(ascii: "?") {
                 start += 1
             }
             guard authority < start, isAuthority(bytes, authority..<start) else {
-                throw .bad("the target's host is malformed")
+                throw .bad("the host in the request target is malformed")
             }
             targetAuthority = authority..<start
         }

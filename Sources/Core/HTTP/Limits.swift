@@ -17,7 +17,8 @@ public struct Limits: Sendable {
     public var body = 2 * 1024 * 1024
     /// Body limits by raw path prefix (without `/api/v1`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
-    /// The maximum total size of the partially received bodies in a server, not counting one of them (503).
+    /// The maximum total size of all partially received request bodies in a server (503). One body is exempt
+    /// from the total.
     public var partialBodies = 256 * 1024 * 1024
     /// The maximum length of a chunk size line, including extensions (400).
     public var chunkLine = 256
@@ -25,7 +26,8 @@ public struct Limits: Sendable {
     public var chunkExtensions = 1024
     /// The maximum size of a body's trailers (431).
     public var trailers = 4 * 1024
-    /// The timeout for receiving a head (408), from its first byte or, on a new connection, from the accept.
+    /// The timeout for receiving a request head (408). It starts at the head's first byte or, for the first
+    /// request, when the connection is accepted.
     public var headTimeout = Instant.TimeAmount.seconds(10)
     /// The maximum pause within a body (408).
     public var bodyIdle = Instant.TimeAmount.seconds(30)

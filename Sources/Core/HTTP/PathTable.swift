@@ -83,18 +83,22 @@ struct PathPattern: Sendable {
     private var routeIndexes: [Int] = []
 
     init(_ text: String) {
-        precondition(text.hasPrefix("/"), "a pattern must begin with a slash: \(text)")
+        precondition(text.hasPrefix("/"), "a route pattern must begin with a slash: \(text)")
         var segments: [Segment] = []
         var names: [String] = []
         var literal: [UInt8] = []
         for part in text.dropFirst().split(separator: "/", omittingEmptySubsequences: false) {
             literal.append(UInt8(ascii: "/"))
             guard part.hasPrefix("{"), part.hasSuffix("}") else {
-                precondition(!part.contains("{"), "a capture must be a whole segment: \(text)")
+                precondition(
+                    !part.contains("{"), "a capture must be a whole path segment in the route pattern \(text)"
+                )
                 literal += part.utf8
                 continue
             }
-            if case .rest = segments.last { preconditionFailure("a catch-all capture must be last: \(text)") }
+            if case .rest = segments.last {
+                preconditionFailure("a catch-all capture must be last in the route pattern \(text)")
+            }
             segments.append(.literal(literal))
             literal = []
             let isRest = part.hasSuffix("...}")
@@ -102,10 +106,12 @@ struct PathPattern: Sendable {
             names.append(String(part.dropFirst().dropLast(isRest ? 4 : 1)))
         }
         if case .rest = segments.last {
-            precondition(literal.isEmpty, "a catch-all capture must be last: \(text)")
+            precondition(literal.isEmpty, "a catch-all capture must be last in the route pattern \(text)")
         }
         if !literal.isEmpty { segments.append(.literal(literal)) }
-        guard case .literal(let first)? = segments.first else { preconditionFailure("empty pattern") }
+        guard case .literal(let first)? = segments.first else {
+            preconditionFailure("the route pattern is empty")
+        }
         self.text = text
         self.literal = first
         self.segments = Array(segments.dropFirst())
@@ -118,7 +124,7 @@ struct PathPattern: Sendable {
     }
 
     mutating func add(_ method: Method, at index: Int) {
-        precondition(!methods.contains(method), "\(method.name) \(text) is routed twice")
+        precondition(!methods.contains(method), "the route \(method.name) \(text) is registered twice")
         methods.append(method)
         routeIndexes.append(index)
     }

@@ -14,11 +14,12 @@ public struct Request: Sendable {
     public var query: [UInt8]
     /// The body, without its transfer coding.
     public var body: [UInt8]
-    /// 0 or 1 of HTTP/1.0 and HTTP/1.1; later minor versions count as 1 (RFC 9110, section 2.5).
+    /// The minor HTTP version: 0 for HTTP/1.0, 1 for HTTP/1.1. Later minor versions count as 1 (RFC 9110,
+    /// section 2.5).
     public let minorVersion: UInt8
     /// Whether the connection may be reused after the response.
     public let keepsAlive: Bool
-    /// The bytes that the tables point into: request line and field lines.
+    /// The raw request line and header lines, which the stored offsets point into.
     let head: [UInt8]
     let lines: [FieldLine]
     private let authorityStart: Int

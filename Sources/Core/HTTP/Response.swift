@@ -105,7 +105,8 @@ public struct Response: Sendable {
     }
 
     private mutating func begin(_ name: StaticString) {
-        assert(!isFraming(name), "the connection sets this field")
+        assert(
+            !isFraming(name), "framing headers are set by the connection and must not be set on a response")
         if lines.isEmpty { lines.reserveCapacity(320) }
         nameFilter |= Response.filterBit(for: name)
         append(name, to: &lines)

@@ -25,7 +25,9 @@ public struct Captures: Sendable {
 
     /// The value of the capture with this name. Traps if the pattern has none, which is a programming error.
     public subscript(name: String) -> [UInt8] {
-        guard let index = names.firstIndex(of: name) else { preconditionFailure("no capture named \(name)") }
+        guard let index = names.firstIndex(of: name) else {
+            preconditionFailure("the route pattern has no capture named \(name)")
+        }
         return values[index]
     }
 

@@ -27,9 +27,10 @@ public struct JSONReader: Sendable {
     var position = 0
     var names = MemberNames()
     var depth = 0
-    /// One bit per open container, outermost lowest: whether it is an object.
+    /// A bit set with one bit per open object or array, the outermost in the lowest bit. A bit is set for an
+    /// object.
     private var objects: UInt64 = 0
-    /// One bit per open container: whether a member or element has been read.
+    /// A bit set with one bit per open object or array. A bit is set once a member or element has been read.
     private var nonEmpty: UInt64 = 0
 
     /// Creates a reader for `text`. A byte order mark, which Windows editors write, is skipped (RFC 8259,
@@ -75,7 +76,8 @@ public struct JSONReader: Sendable {
 
     /// Returns the next member's name, or consumes the closing brace and returns nil.
     public mutating func nextName() throws(JSONError) -> String? {
-        assert(depth > 0 && objects >> UInt64(depth - 1) & 1 == 1, "not in an object")
+        assert(
+            depth > 0 && objects >> UInt64(depth - 1) & 1 == 1, "nextName() was called outside a JSON object")
         var byte = try nextByte()
         if byte == UInt8(ascii: "}") {
             names.close()
@@ -105,7 +107,9 @@ public struct JSONReader: Sendable {
 
     /// Returns true if another element follows, or consumes the closing bracket and returns false.
     public mutating func nextElement() throws(JSONError) -> Bool {
-        assert(depth > 0 && objects >> UInt64(depth - 1) & 1 == 0, "not in an array")
+        assert(
+            depth > 0 && objects >> UInt64(depth - 1) & 1 == 0,
+            "nextElement() was called outside a JSON array")
         let byte = try nextByte()
         if byte == UInt8(ascii: "]") {
             close()

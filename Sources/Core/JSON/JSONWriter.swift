@@ -15,7 +15,8 @@ public struct JSONWriter: Sendable {
     public private(set) var bytes: [UInt8]
     private let isPretty: Bool
     private var depth = 0
-    /// One bit per open container, outermost lowest: whether a member or element has been written.
+    /// A bit set with one bit per open object or array, the outermost in the lowest bit. A bit is set once a
+    /// member or element has been written.
     private var nonEmpty: UInt64 = 0
     private var isAfterName = false
 
@@ -226,7 +227,7 @@ public struct JSONWriter: Sendable {
 
 extension JSONWriter {
     private mutating func open(_ bracket: UInt8) {
-        precondition(depth < 64, "nested more than 64 deep")
+        precondition(depth < 64, "JSON objects and arrays are nested more than 64 levels deep")
         separate()
         bytes.append(bracket)
         nonEmpty &= ~(1 << UInt64(depth))

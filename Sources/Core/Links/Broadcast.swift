@@ -16,7 +16,7 @@ public struct Broadcast: Sendable {
         case deliver(BroadcastMessage)
     }
 
-    /// A uniform message that some nodes may not have yet.
+    /// A uniform broadcast message that some nodes may not have yet.
     private struct Pending {
         var bytes: [UInt8]
         var holders: Set<NodeID>
@@ -34,8 +34,8 @@ public struct Broadcast: Sendable {
     private var numbers = [UInt64](repeating: 0, count: BroadcastKind.allCases.count + 1)
     private var seen = SeenMessages()
     private var pending: [BroadcastID: Pending] = [:]
-    /// The delivered messages in ``pending``, oldest first. Entries that were already removed there are
-    /// skipped.
+    /// The IDs of the messages in ``pending`` that were already delivered, oldest first. An ID that is no
+    /// longer in ``pending`` is skipped.
     private var deliveredOrder = FIFO<BroadcastID>()
     private var causal: CausalDelivery
 
@@ -151,7 +151,8 @@ public struct Broadcast: Sendable {
                 localCounters.overflows += 1
                 return
             }
-            // A relay also acknowledges the message, so send it to all peers, including the sender.
+            // Relaying a message also acknowledges it, so relay it to all peers, including the one that sent
+            // it.
             relay(payload, except: [], into: &effects)
             pending[id] = Pending(bytes: message.bytes, holders: [localID, peer])
             checkQuorum(id, into: &effects)

@@ -43,26 +43,30 @@ public enum BroadcastCause: String, SpecifiedCause {
         switch self {
         case .said:
             """
-            a client broadcasts it on this node: best-effort, reliable, causal, or uniform in a single-node \
-            cluster
+            a client broadcasts the message on this node, and its kind is best-effort, reliable or \
+            causal (or uniform, in a single-node cluster)
             """
         case .heard:
             """
-            it first arrives over a perfect link and has nothing to wait for; all kinds except best-effort \
-            relay it
+            the message arrives for the first time and can be delivered at once; unless it is \
+            best-effort, it is also relayed
             """
         case .held:
-            "uniform: no majority is known to have it; causal: some of its predecessors are not delivered yet"
-        case .majority: "uniform: a majority has it (Algorithm 3.5)"
+            """
+            a uniform message is not yet known to have reached a majority, or a causal message has \
+            undelivered predecessors
+            """
+        case .majority: "a majority of the nodes have received the uniform message (Algorithm 3.5)"
         case .predecessors:
-            "causal: all messages that its sender had delivered are delivered here (Algorithm 3.13)"
-        case .patience: "causal: its wait timed out, and its missing predecessors are skipped"
+            "this node has delivered all predecessors of the causal message (Algorithm 3.13)"
+        case .patience:
+            "the causal message timed out waiting for its predecessors, and the missing ones are skipped"
         case .late:
             """
-            it was skipped, because later messages timed out waiting for it or too many earlier ones are \
-            missing
+            the message was skipped, because later messages timed out waiting for it or too many \
+            earlier messages are missing
             """
-        case .overflow: "uniform: too many messages are waiting for a majority"
+        case .overflow: "too many uniform messages are already waiting to reach a majority"
         }
     }
 
@@ -85,10 +89,14 @@ extension BroadcastKind: SpecifiedMessage {
     /// A description of the guarantee.
     public var meaning: String {
         switch self {
-        case .bestEffort: "if the sender does not crash, all live nodes deliver it"
-        case .reliable: "if any live node delivers it, all live nodes do"
-        case .uniform: "if any node delivers it, even one that then crashes, all live nodes do"
-        case .causal: "like reliable, and never delivered before the messages that its sender had delivered"
+        case .bestEffort: "if the sender does not crash, all live nodes deliver the message"
+        case .reliable: "if any live node delivers the message, all live nodes do"
+        case .uniform: "if any node delivers the message, even a node that then crashes, all live nodes do"
+        case .causal:
+            """
+            like reliable broadcast, and a message is never delivered before the messages that its sender \
+            had already delivered
+            """
         }
     }
 }

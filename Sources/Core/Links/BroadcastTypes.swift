@@ -74,7 +74,8 @@ public struct BroadcastCounters: Sendable, Equatable {
     public var duplicates: UInt64 = 0
     /// Messages that are malformed or come from a non-member.
     public var malformed: UInt64 = 0
-    /// Messages from long-ended processes, or with a sequence number that was already skipped.
+    /// Messages that were ignored because they come from a run of their sender that is no longer tracked, or
+    /// because their sequence number was already skipped.
     public var late: UInt64 = 0
     /// Delivered uniform messages that were evicted before all nodes had them.
     public var evicted: UInt64 = 0

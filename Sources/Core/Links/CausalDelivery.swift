@@ -13,9 +13,10 @@ struct CausalEntry: Equatable, Sendable {
 
 /// Holds messages back until all their causal predecessors are delivered.
 ///
-/// Only the latest process of each node is tracked. A predecessor may never arrive, because its process
-/// ended, it predates this process, or it was lost. After a timeout the vector skips it, and it is not
-/// delivered if it arrives later. Causal order therefore holds even when messages are missing.
+/// Only the latest process of each node is tracked. A predecessor may never arrive: its sender may have
+/// crashed, it may have been sent before this node started, or it may have been lost. After a timeout the
+/// missing predecessor is skipped, and it is not delivered if it arrives later. Causal order therefore holds
+/// even when messages are missing.
 struct CausalDelivery: Sendable {
     struct Message: Equatable, Sendable {
         var id: BroadcastID
@@ -130,7 +131,8 @@ struct CausalDelivery: Sendable {
     /// Delivers the oldest message that depends on no other held message, and skips its missing predecessors.
     private mutating func skipMissing(into delivered: inout [Message]) {
         let heads = held.keys.sorted().compactMap { held[$0]?.first }
-        // Such a message always exists, unless a peer sent inconsistent vectors.
+        // A held message that depends on no other held message always exists, unless a peer sent inconsistent
+        // vectors.
         let free = heads.filter { head in !head.message.vector.contains { isHeld($0) } }
         guard let first = (free.isEmpty ? heads : free).min(by: { $0.since < $1.since }) else { return }
         let message = first.message
@@ -147,7 +149,7 @@ struct CausalDelivery: Sendable {
         drain(into: &delivered)
     }
 
-    /// Returns whether a held message is among those that this entry covers.
+    /// Returns whether the dependency `entry` refers to a message that is itself still held back.
     private func isHeld(_ entry: CausalEntry) -> Bool {
         guard let head = held[entry.node]?.first?.message.id else { return false }
         return (head.process, head.number) <= (entry.process, entry.count)

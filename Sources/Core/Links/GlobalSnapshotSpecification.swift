@@ -19,8 +19,8 @@ public enum GlobalSnapshotState: String, SpecifiedState {
         case .unknown: "the node has not learned of the snapshot"
         case .recording:
             """
-            the node has recorded its state, and also reports arriving messages that were sent before the \
-            snapshot
+            the node has recorded its state, and reports to the initiator any arriving messages that \
+            were sent before the snapshot
             """
         case .recorded: "the node has reported its state and all in-flight messages"
         case .over: "the snapshot has ended"
@@ -47,13 +47,20 @@ public enum GlobalSnapshotCause: String, SpecifiedCause {
         case .asked: "a client requests a snapshot from this node"
         case .marked: "a marker arrives from a peer that has recorded its state"
         case .overtaken:
-            "a message that was sent after its sender recorded its state arrives before the marker"
+            """
+            a peer's application message, sent after that peer recorded its state, arrives before the peer's \
+            snapshot marker
+            """
         case .closed:
-            "markers have arrived from all peers whose process is still running, and this node's log "
-                + "has reached their positions"
+            "snapshot markers have arrived from all peers that are still running, and this node has "
+                + "reached the log position in each marker"
         case .declined: "the maximum number of snapshots is already in progress"
-        case .ended: "the initiator has all parts, has timed out, or has started another snapshot"
-        case .patience: "65 s have passed"
+        case .ended:
+            """
+            the node that initiated the snapshot has collected all parts, has timed out, or has started \
+            another snapshot
+            """
+        case .patience: "the snapshot timed out after 65 s"
         }
     }
 
@@ -85,18 +92,20 @@ enum GlobalSnapshotMessageKind: UInt8, SpecifiedMessage {
     var meaning: String {
         switch self {
         case .marker:
-            "to all: the sender has recorded its state at this log position; its earlier link messages "
-                + "have arrived or never will"
+            "tells all nodes that the sender has recorded its state at the given log position; the "
+                + "sender's earlier link messages have either arrived or never will"
         case .piece:
-            "to the initiator: a part of the sender's state, or a message that was in flight to the sender"
-        case .recorded: "to the initiator: the sender's state is complete"
-        case .closed: "to the initiator: this peer's marker has arrived"
-        case .declined: "to the initiator: the sender can't take part"
-        case .restarted: "to the initiator: this peer's process ended before its marker arrived"
-        case .ended: "to all: the snapshot has ended"
+            "sends the initiator a part of the sender's state, or a message that was in flight to the sender"
+        case .recorded: "tells the initiator that the sender has sent all of its state"
+        case .closed: "tells the initiator that the sender has received the given peer's snapshot marker"
+        case .declined: "tells the initiator that the sender can't take part in the snapshot"
+        case .restarted:
+            "tells the initiator that the given peer restarted before its snapshot marker arrived"
+        case .ended: "tells all nodes that the snapshot has ended"
         case .met:
             """
-            to the initiator: the sender first learned of this peer and its process after recording its state
+            tells the initiator the process number of a peer that the sender first heard from after \
+            recording its state
             """
         }
     }

@@ -137,8 +137,8 @@ struct GlobalSnapshotMessage: Equatable {
         /// Carries the sender's log position when it recorded its state.
         case marker(UInt64)
         case piece([UInt8])
-        /// Carries the sender's process number, and the peers' process numbers that it knew when it recorded
-        /// its state.
+        /// Carries the sender's process number, and the process number that the sender knew for each peer
+        /// when it recorded its state.
         case recorded(process: UInt64, others: [NodeID: UInt64])
         case closed(NodeID)
         case declined(GlobalSnapshotGap)

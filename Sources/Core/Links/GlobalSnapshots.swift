@@ -37,9 +37,11 @@ public struct GlobalSnapshots: Sendable {
         var isDeclined = false
         /// The peers whose marker has not arrived, or carries a log position that this node has not reached.
         var open: Set<NodeID>
-        /// The log positions of the markers that are ahead of this node.
+        /// The log position in each peer's marker, for the markers whose position this node has not reached
+        /// yet.
         var ahead: [NodeID: UInt64] = [:]
-        /// The peers whose process has ended. Messages from their next process are not part of the snapshot.
+        /// The peers that restarted during the snapshot. Messages that they sent after the restart are not
+        /// part of the snapshot.
         var ended: Set<NodeID> = []
         /// The number of bytes that may still be reported.
         var remainingBytes: Int
@@ -61,8 +63,8 @@ public struct GlobalSnapshots: Sendable {
     private var lastNumber: UInt64
     /// The peers' process numbers, as reported by the links.
     private var processes: [NodeID: UInt64] = [:]
-    /// Newer process numbers that have so far appeared only in the log. The links may still deliver messages
-    /// from the earlier processes.
+    /// The process numbers of restarted peers that this node has so far seen only in the Raft log. The links
+    /// may still deliver messages that those peers sent before restarting.
     private var logProcesses: [NodeID: UInt64] = [:]
     /// This node's log position.
     private var position: UInt64 = 0
@@ -194,8 +196,8 @@ public struct GlobalSnapshots: Sendable {
         }
     }
 
-    /// Records the sender's process. The log may show a new process before the links do, but it also contains
-    /// old ones.
+    /// Records the process number of a logged message's sender. The log may reveal a restart before the links
+    /// do, but the log also contains messages from earlier processes.
     private mutating func observeProcess(senderOf stamp: GlobalSnapshotStamp, into effects: inout [Effect]) {
         let node = stamp.node
         let last = max(processes[node] ?? 0, logProcesses[node] ?? 0)
@@ -254,13 +256,13 @@ public struct GlobalSnapshots: Sendable {
         }
         guard last != process else { return }
         handleRestart(of: peer, before: process, into: &effects)
-        // This node may hold only part of the previous process's report, and the new process may send its
-        // own.
+        // This node may have only part of the report that the peer sent before restarting, and the restarted
+        // peer may send a second report.
         if let snapshot = snapshots[localID] { report(.restarted(peer), of: snapshot.id, into: &effects) }
     }
 
-    /// Reports the first known process of a peer. The peer may have recorded its state in an earlier process
-    /// that this node never saw.
+    /// Reports to the initiator the first process number that this node learns for a peer. The peer may have
+    /// recorded its state before a restart that this node never saw.
     private mutating func reportFirstProcess(_ process: UInt64, of peer: NodeID, into effects: inout [Effect])
     {
         for snapshot in snapshots.values.sorted(by: { $0.id < $1.id }) where snapshot.isRecorded {
@@ -268,10 +270,11 @@ public struct GlobalSnapshots: Sendable {
         }
     }
 
-    /// Handles a peer's restart. The old process's snapshot ends, and its in-flight messages are unknown.
+    /// Handles a peer's restart. Any snapshot that the peer initiated before restarting ends, and the
+    /// messages that it had in flight can't be determined.
     private mutating func handleRestart(of peer: NodeID, before next: UInt64, into effects: inout [Effect]) {
-        // The new process may already have initiated a snapshot, whose number is then greater than its
-        // process number.
+        // Keep a snapshot that the peer initiated after restarting. Such a snapshot has a number greater than
+        // the peer's new process number.
         if let snapshot = snapshots[peer], snapshot.id.number <= next { snapshots[peer] = nil }
         for snapshot in snapshots.values.sorted(by: { $0.id < $1.id }) where snapshot.id.origin != peer {
             snapshots[snapshot.id.origin]?.ended.insert(peer)
@@ -366,7 +369,8 @@ struct GlobalSnapshotCollector: Sendable {
     /// The nodes whose reports are required for completion.
     private var awaited: Set<NodeID>
     private var pieces: [NodeID: [[UInt8]]] = [:]
-    /// For each node whose state has arrived, its process number and those that it knew of its peers.
+    /// For each node whose state has arrived: the node's process number, and the process number that it knew
+    /// for each peer.
     private var recorded: [NodeID: (process: UInt64, others: [NodeID: UInt64])] = [:]
     /// For each node, the peers whose marker it has received.
     private var closed: [NodeID: Set<NodeID>] = [:]
@@ -395,8 +399,9 @@ struct GlobalSnapshotCollector: Sendable {
         }
     }
 
-    /// Records that a node's state is complete. If two nodes disagree about which process one of them is
-    /// running, messages may have crossed the snapshot, so the restarted node is excluded.
+    /// Records that a node's state is complete. If two nodes report different process numbers for the same
+    /// node, that node restarted during the snapshot. It is then excluded, because its messages may make the
+    /// snapshot inconsistent.
     private mutating func markRecorded(_ process: UInt64, _ others: [NodeID: UInt64], of node: NodeID) {
         guard recorded[node] == nil else { return exclude(node, .restarted) }
         recorded[node] = (process, others)

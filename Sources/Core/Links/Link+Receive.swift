@@ -62,7 +62,7 @@ extension Link {
         return header.next + bit < end
     }
 
-    /// Handles the first response from a process of the peer.
+    /// Handles the peer's first response, either on a new link or after the peer has restarted.
     private mutating func connect(_ process: UInt64, into effects: inout [Effect]) {
         let isRestart = peer != nil
         peer = process
@@ -157,8 +157,9 @@ extension Link {
         effects.append(.deliver(message))
     }
 
-    /// Acknowledges every second payload and any gap immediately (RFC 5681, section 4.2). Otherwise the
-    /// acknowledgement is delayed, so that it can be piggybacked.
+    /// Schedules an acknowledgement. It is sent immediately for every second payload, and whenever a sequence
+    /// number is missing (RFC 5681, section 4.2). Otherwise it is delayed, so that it can be piggybacked on
+    /// an outgoing message.
     private mutating func scheduleAcknowledgement(at now: Instant) {
         unacknowledged += 1
         let isUrgent = unacknowledged >= 2 || receiveWindow.hasGap

@@ -34,7 +34,8 @@ extension Link {
 
     private mutating func begin(_ payload: inout ByteWriter, target: UInt64, requestsAck: Bool = false) {
         payload = ByteWriter(capacity: Datagram.maxContentBytes)
-        // Nothing has been exchanged yet with any process other than the known one.
+        // The receive state belongs to the peer's known process. Send an empty state to any other process of
+        // the peer.
         let isKnown = target == peer
         LinkHeader.write(
             requestsAck: requestsAck, source: incarnation, target: target, floor: isKnown ? base : 1,
@@ -63,7 +64,8 @@ extension Link {
         LinkFrame.write(message.guarantee, kind: message.kind, offset: offset, message.bytes, to: &payload)
     }
 
-    /// Sends a hello in reply to the peer's, or because messages are waiting for the handshake.
+    /// Sends a hello (the link's handshake message), either in reply to the peer's hello or because messages
+    /// are waiting for the handshake.
     private mutating func sendHello(at now: Instant, into effects: inout [Effect]) {
         var payload = ByteWriter()
         if let process = helloTarget {
@@ -152,8 +154,9 @@ extension Link {
 
     // MARK: Timers
 
-    /// Marks an in-flight message as lost if it has timed out, or if one sent clearly later was acknowledged
-    /// (RFC 8985, section 6.2). At most one congestion window of them is retransmitted at once.
+    /// Marks an in-flight message as lost if it has timed out, or if a message sent clearly later was
+    /// acknowledged (RFC 8985, section 6.2). At most one congestion window of lost messages is retransmitted
+    /// at once.
     mutating func detectLosses(at now: Instant) {
         var budget = congestion.bytes
         var earliest = Instant.never

@@ -13,9 +13,9 @@ public struct Link: Sendable {
     /// The maximum message size, in bytes.
     public static let maxMessageBytes = 1_024
 
-    /// With fewer messages in flight than the threshold, later acknowledgements can't reveal a loss, and the
-    /// messages can't congest the link. Their timeout then starts doubling only after this many attempts, as
-    /// with Linux's `tcp_thin_linear_timeouts`.
+    /// A link with fewer than `thinStreamThreshold` messages in flight can't detect a loss from later
+    /// acknowledgements, and can't cause congestion. Its retransmission timeout therefore starts doubling
+    /// only after `linearAttempts` attempts, as with Linux's `tcp_thin_linear_timeouts`.
     static let thinStreamThreshold = 4, linearAttempts = 6
 
     /// An action for the owner to perform, or the outcome of a message, identified by the number that `send`
@@ -35,7 +35,7 @@ public struct Link: Sendable {
         /// The peer restarted before acknowledging the message. Its previous process may have received it;
         /// the new one never will.
         case lost(UInt64)
-        /// A first or restarted process of the peer has responded.
+        /// The peer has responded for the first time, or for the first time since it restarted.
         case connected(LinkCause, incarnation: UInt64)
     }
 
@@ -69,7 +69,7 @@ public struct Link: Sendable {
     public let options: LinkOptions
     /// The counters since the link was created.
     public internal(set) var counters = LinkCounters()
-    /// The incarnation of the peer's process, or nil until it has responded to this one.
+    /// The peer's incarnation number, or nil until the peer has responded to this process.
     public internal(set) var peer: UInt64?
 
     var random: SeededRandom
@@ -98,7 +98,7 @@ public struct Link: Sendable {
     var receiveWindow = ReceiveWindow()
     var unacknowledged = 0
     var acknowledgeAt = Instant.never
-    /// The peer process that is owed a hello.
+    /// The incarnation of the peer whose hello (handshake message) still needs a reply.
     var helloTarget: UInt64?
     var helloAt = Instant(nanoseconds: .min)
     var hellos = 0
@@ -117,7 +117,8 @@ public struct Link: Sendable {
         slots = [Slot?](repeating: nil, count: ReceiveWindow.window)
     }
 
-    /// Whether the peer's process has responded to this one. Perfect and FIFO messages wait until it has.
+    /// Whether the peer has responded since this process started. Perfect and FIFO messages wait until it
+    /// has.
     public var state: LinkState { peer == nil ? .unknown : .connected }
 
     /// The smoothed round-trip time, or nil before the first sample.

@@ -13,7 +13,8 @@ struct LinkHeader: Equatable {
 
     /// Whether the sender requests an acknowledgement even though the payload has no messages.
     var requestsAck: Bool
-    /// The incarnations of the sender and the receiver. The latter is 0 if the sender does not know it.
+    /// The incarnation numbers of the sender (`source`) and the receiver (`target`). `target` is 0 if the
+    /// sender does not know it.
     var source, target: UInt64
     /// The sender will not send any sequence number below this one again.
     var floor: UInt64

@@ -14,13 +14,13 @@ public enum DeliveryGuarantee: UInt8, Sendable, CaseIterable {
     /// Like ``perfect``, and delivered after all earlier ``perfect`` and ``fifo`` messages.
     case fifo = 3
 
-    /// Whether the receiver acknowledges it and drops duplicates.
+    /// Whether the receiver acknowledges messages with this guarantee and drops their duplicates.
     public var isAcknowledged: Bool { rawValue >= DeliveryGuarantee.perfect.rawValue }
 }
 
 /// A message received over a link.
 public struct LinkMessage: Equatable, Sendable {
-    /// The guarantee with which it was sent.
+    /// The guarantee with which the message was sent.
     public var guarantee: DeliveryGuarantee
     /// Identifies the handler. The values are defined by the link's users.
     public var kind: UInt8
@@ -83,7 +83,8 @@ public struct LinkCounters: Sendable, Equatable {
     public var payloadsSent: UInt64 = 0, payloadsReceived: UInt64 = 0
     /// Malformed payloads.
     public var malformed: UInt64 = 0
-    /// Payloads from an earlier process of the peer, and payloads addressed to another process of this node.
+    /// Payloads that the peer sent before its last restart, and payloads addressed to a different incarnation
+    /// of this node.
     public var stale: UInt64 = 0, misaddressed: UInt64 = 0
     /// Out-of-order messages dropped because the buffer was full. The peer retransmits them.
     public var overflows: UInt64 = 0

@@ -8,7 +8,8 @@ struct ReceiveWindow: Sendable {
     static let window = 768
     private static let wordCount = window / 64
 
-    /// All lower sequence numbers were received or will never be sent again.
+    /// The lowest sequence number that is still expected. All lower ones were received or will never be sent
+    /// again.
     private(set) var next: UInt64 = 1
     /// Bit n is set if `next + n` was received.
     private var received = [UInt64](repeating: 0, count: wordCount)
@@ -87,7 +88,8 @@ struct ReceiveWindow: Sendable {
     mutating func release() -> [LinkMessage] {
         defer { released = next }
         guard !held.isEmpty else { return [] }
-        // Scan whichever set is smaller, because the floor may have jumped far ahead.
+        // Scan either the range of sequence numbers or the buffered messages, whichever is smaller, because
+        // ``next`` may have jumped far ahead.
         let ready =
             next - released <= UInt64(Self.window)
             ? (released..<next).filter { held[$0] != nil } : held.keys.filter { $0 < next }.sorted()

@@ -72,7 +72,7 @@ public struct SharedKey: Sendable, Equatable {
 func littleEndian<Number: FixedWidthInteger & BitwiseCopyable>(
     _ bytes: RawSpan, at offset: Int, _: Number.Type
 ) -> Number {
-    // This is safe, because every bit pattern is a valid integer.
+    // The unchecked load is safe, because every bit pattern is a valid integer.
     Number(littleEndian: unsafe bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: Number.self))
 }
 

@@ -6,14 +6,19 @@ public import Primitives
 public enum LinkState: String, SpecifiedState {
     /// The peer has not responded to this process yet, so perfect and FIFO messages wait.
     case unknown
-    /// The peer's process has responded to this one.
+    /// The peer has responded since this process started.
     case connected
 
     /// A description of the state.
     public var meaning: String {
         switch self {
-        case .unknown: "the peer has not responded to this process yet, so perfect and FIFO messages wait"
-        case .connected: "the peer has responded to this process; messages are resent until acknowledged"
+        case .unknown:
+            """
+            the peer has not responded since this node started, so messages that need acknowledgement \
+            (perfect and FIFO) wait
+            """
+        case .connected:
+            "the peer has responded since this node started; messages are resent until acknowledged"
         }
     }
 
@@ -29,11 +34,11 @@ public enum LinkCause: String, SpecifiedCause {
     /// The condition under which the transition happens.
     public var condition: String {
         switch self {
-        case .answered: "the peer responds to this process for the first time"
+        case .answered: "the peer responds for the first time since this node started"
         case .restarted:
             """
-            a newer process of the peer responds; unacknowledged messages are lost, and sequence numbers \
-            restart
+            the peer responds after a restart; unacknowledged messages are lost, and sequence numbers \
+            start over
             """
         }
     }
@@ -61,10 +66,16 @@ extension DeliveryGuarantee: SpecifiedMessage {
     /// A description of the guarantee.
     public var meaning: String {
         switch self {
-        case .fairLoss: "sent once; may be lost, duplicated or delayed"
-        case .stubborn: "resent until it expires or is stopped; delivered at least once"
-        case .perfect: "resent until it is acknowledged; delivered exactly once unless either process crashes"
-        case .fifo: "like perfect, and delivered after all earlier perfect and fifo messages"
+        case .fairLoss: "the message is sent once, and may be lost, duplicated or delayed"
+        case .stubborn:
+            "the message is resent until it expires or the sender stops it, and is delivered at least once"
+        case .perfect:
+            """
+            the message is resent until it is acknowledged, and is delivered exactly once unless the sender \
+            or receiver crashes
+            """
+        case .fifo:
+            "like a perfect link, and the message is delivered after all earlier perfect and FIFO messages"
         }
     }
 }

@@ -1,5 +1,5 @@
-/// Detects duplicate batches from a peer, by remembering the newest 1,024 batches of each of its recent
-/// processes.
+/// Detects duplicate message batches from a peer, by remembering the newest 1,024 batch numbers of each of
+/// the peer's recent processes.
 ///
 /// An HTTP client may retry a request whose connection failed, and a forwarded write must not be proposed
 /// twice. Each incarnation of the peer has its own window, so that a late batch from an old process, or a
@@ -8,7 +8,7 @@ struct BatchWindow {
     /// The maximum number of processes remembered.
     private static let processLimit = 8
 
-    /// Ordered by last contact, most recent last.
+    /// The peer's known processes, ordered by last contact, most recent last.
     private var processes: [Process] = []
 
     /// Records a batch. Returns false if it is a duplicate or older than the window.

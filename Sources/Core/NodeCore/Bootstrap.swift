@@ -12,32 +12,34 @@ public import WAL
 public struct Bootstrap: Sendable {
     /// A member's reply.
     public enum Reply: Sendable, Equatable {
-        /// The voter state in its data directory.
+        /// The voter state stored in the member's data directory.
         case voterState(VoterState)
-        /// It runs an older release that does not support the query, so a cluster exists.
+        /// The member runs an older release that does not support the query. This implies that a cluster
+        /// already exists.
         case unsupported
-        /// It doesn't know yet, or was unreachable.
+        /// The member doesn't know yet whether a cluster exists, or was unreachable.
         case none
     }
 
     /// This node's voter state.
     public private(set) var voterState: VoterState
-    /// Whether a cluster exists that was bootstrapped without this disk, so that the node has lost an earlier
-    /// one.
+    /// Whether this node's disk was replaced: a cluster exists that was bootstrapped without the current
+    /// disk.
     public private(set) var isReplaced = false
 
     private struct Peer: Sendable {
         let id: NodeID
         /// The disk ID that the peer reported with its empty directory.
         var disk: UInt64?
-        /// The last query to which it reported an empty directory.
+        /// The number of the last query to which the peer reported an empty directory.
         var lastReply: UInt64 = 0
     }
 
     private let localID: NodeID
     private var peers: [Peer]
     private var poll: PeerPoll
-    /// The last query sent by the time that all peers had reported empty directories.
+    /// The number of the last query of the first round, which ends when all peers have reported empty
+    /// directories.
     private var firstRound: UInt64?
 
     /// Starts the protocol for a node that may not vote yet.
@@ -55,7 +57,8 @@ public struct Bootstrap: Sendable {
         return bootstrap
     }
 
-    /// Also queries a peer that was not an initial member, because those may all have left.
+    /// Adds a peer that was not an initial member to those queried, because the initial members may all have
+    /// left.
     mutating func add(_ peer: NodeID) {
         guard !peers.contains(where: { $0.id == peer }) else { return }
         peers.append(Peer(id: peer))

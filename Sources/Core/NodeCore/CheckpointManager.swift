@@ -7,7 +7,7 @@ public import WAL
 
 /// A command from a node to its ``CheckpointManager``.
 public enum CheckpointCommand: Sendable {
-    /// Write this frozen state.
+    /// Write a checkpoint of this immutable copy of the state.
     indirect case write(Keyspace, SnapshotReference)
     /// Abort the checkpoint being written, because much of its data has since been deleted.
     case abort
@@ -93,7 +93,9 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
         for command in commands {
             switch command {
             case .write(let keyspace, let reference): begin(keyspace, reference, at: now, into: &reports)
-            case .abort: abortWriting("most of its data has since been deleted", into: &reports)
+            case .abort:
+                abortWriting(
+                    "most of the data in the unfinished checkpoint has since been deleted", into: &reports)
             case .serve(let request, let position, let offset, let count):
                 let isServed = serve(request, position, offset, count, into: &reports)
                 if !isServed, let reason = served.report(position, at: now) {
@@ -227,7 +229,9 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
             if isPlanted(.snapshotIgnoresBudget) { isOverBudget = false }
             if isOverBudget {
                 current.reader = nil
-                abortWriting("the memory is needed for the leader's snapshot", into: &reports)
+                abortWriting(
+                    "the memory held by the unfinished checkpoint is needed for the leader's snapshot",
+                    into: &reports)
             }
             try current.reader?.receive(bytes)
             try current.file.append(bytes)

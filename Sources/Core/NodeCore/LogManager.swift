@@ -44,7 +44,7 @@ public struct LogManager<D: Disk>: ~Copyable {
     static var diskFullRetryDelay: Instant.TimeAmount { .milliseconds(200) }
 
     private var log: WriteAheadLog<D>
-    /// The group that is being written.
+    /// The commands of the group commit in progress.
     private var batch: [LogCommand] = []
     /// The number of commands in `batch` that were appended.
     private var appended = 0
@@ -52,7 +52,7 @@ public struct LogManager<D: Disk>: ~Copyable {
     private var backlog: [LogCommand] = []
     /// When to retry, while the disk is full.
     private var retryAt: Instant?
-    /// Whether the group is durable, with its other commands still to be executed.
+    /// Whether the writes in `batch` are durable, so that only its other commands remain to be executed.
     private var isWritten = false
     private var isShortOfSpace = false
     private var isSpareReady = false
@@ -175,8 +175,8 @@ public struct LogManager<D: Disk>: ~Copyable {
         return shouldContinue
     }
 
-    /// Reports a change of size. The log changes by whole segments, so a spare was used or a segment was
-    /// freed.
+    /// Reports the log's size on disk if it has changed. The size changes only by whole segments, when a
+    /// spare is used or a segment is freed.
     private mutating func reportSize(into reports: inout [LogReport]) {
         guard log.bytesOnDisk != bytesOnDisk else { return }
         bytesOnDisk = log.bytesOnDisk
@@ -218,7 +218,8 @@ public struct LogManager<D: Disk>: ~Copyable {
     private mutating func reportSpace(into reports: inout [LogReport]) {
         guard log.isShortOfSpace != isShortOfSpace else { return }
         isShortOfSpace = log.isShortOfSpace
-        // Only work on a spare segment detects that space is free again, so do it even if a spare exists.
+        // Free space is detected only while preparing a spare segment, so keep preparing even if a spare
+        // exists.
         if isShortOfSpace { isSpareReady = false }
         reports.append(.storage(isShortOfSpace: isShortOfSpace))
     }

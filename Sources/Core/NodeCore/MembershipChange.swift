@@ -67,7 +67,8 @@ extension MembershipStep {
 
 /// A node's progress in a membership change.
 struct MembershipChange: Sendable {
-    /// The token of this type's own reads. The caller's tokens count up from 1.
+    /// The request token for reads issued by a membership change. It can't collide with the caller's tokens,
+    /// which count up from 1.
     static let token = UInt64.max - 2
     /// The interval at which the leader checks whether it can take the next step.
     static let pollInterval = Instant.TimeAmount.milliseconds(50)
@@ -76,10 +77,11 @@ struct MembershipChange: Sendable {
 
     /// When the leader checks next.
     var nextCheck = Instant.never
-    /// The list version, configuration and term for which no step remained.
+    /// The member list version, configuration index and term at which the membership change was last found to
+    /// be complete.
     private var settled: (version: UInt64, configuration: LogIndex, term: Term) = (0, .zero, .zero)
-    /// The list version and configuration that the links reflect, and whether the configuration was applied
-    /// by then.
+    /// The member list version and configuration index for which the peer links were last updated, and
+    /// whether that configuration had been applied.
     private var followed: (version: UInt64, configuration: LogIndex, isApplied: Bool) = (0, .zero, false)
 
     mutating func settle(_ version: UInt64, _ configuration: LogIndex, _ term: Term) {

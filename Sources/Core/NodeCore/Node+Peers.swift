@@ -5,8 +5,8 @@ import Store
 public import Wire
 
 extension Node {
-    /// Sends this iteration's messages to the peers: in responses to their requests if possible, otherwise in
-    /// new requests.
+    /// Sends this loop iteration's messages to the peers: in responses to their requests if possible,
+    /// otherwise in new requests.
     mutating func exchange(at now: Instant) {
         for index in links.indices {
             while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
@@ -20,7 +20,8 @@ extension Node {
         }
     }
 
-    /// Returns a batch for a peer. Mutating only because a nonmutating call would copy the whole node.
+    /// Wraps messages in an envelope for a peer. Mutating only because a nonmutating call would copy the
+    /// whole node.
     public mutating func envelope(
         _ messages: [PeerMessage], _ batch: UInt64, to peer: NodeID
     ) -> Envelope {
@@ -30,7 +31,8 @@ extension Node {
         envelope.level = replica.keyspace.agreedLevel
         envelope.history = replica.keyspace.history
         if envelope.history.id == nil, let unapplied = replica.unappliedIdentity() {
-            // The entry was proposed after the level was committed, so every member can read this.
+            // The history ID entry is proposed only after its format level is committed, so every member can
+            // read this field.
             envelope.level = max(envelope.level, .historyIdentity)
             envelope.unappliedHistoryID = unapplied
         }

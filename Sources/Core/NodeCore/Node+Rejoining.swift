@@ -5,18 +5,22 @@ import Store
 
 /// The state of a node that is regaining its vote after losing its disk.
 struct Rejoining: Sendable {
-    /// The caller's tokens count up from 1.
+    /// The request token of the rejoining node's own proposal. It can't collide with the caller's tokens,
+    /// which count up from 1.
     static let token = UInt64.max
-    /// How long to wait for the entry before requesting another, because the request may be lost.
+    /// How long to wait for the proposed no-op entry before proposing another, because the proposal may be
+    /// lost.
     static let retryInterval = Instant.TimeAmount.seconds(2)
-    /// How long a late entry still counts. A node that always lags would not get one sooner.
+    /// How long a proposed no-op entry stays valid as proof of catching up. This is long, because a node that
+    /// always lags applies each entry late.
     static let proposalTimeout = Instant.TimeAmount.seconds(120)
 
-    /// When to request the next entry.
+    /// When to propose the next no-op entry.
     var nextRequest = Instant.zero
-    /// The number of entries requested.
+    /// The number of no-op entries proposed.
     var count: UInt64 = 0
-    /// The index up to which the log must be durable: the applied index when the entry was applied.
+    /// The index up to which the log must be durable before the node may vote: the applied index when its
+    /// no-op entry was applied.
     var proof: LogIndex?
 }
 
@@ -42,7 +46,8 @@ extension Node {
         switch effect {
         case .applied(Rejoining.token, _, _): rejoining?.proof = replica.keyspace.appliedIndex
         case .rejected(Rejoining.token, let id, _):
-            // A snapshot does not complete pending writes, but it records which requests it includes.
+            // Installing a snapshot does not complete pending writes, so check whether the state already
+            // includes this request.
             if case .known = replica.keyspace.state(of: .id(id)) {
                 rejoining?.proof = replica.keyspace.appliedIndex
             } else {
@@ -60,7 +65,8 @@ extension Node {
 
     /// Records that a peer knows this entry to be committed.
     mutating func recordCommitted(_ committed: LogPosition, at now: Instant, wall: WallTime) {
-        // The peer may be left over from an earlier restore of this backup, and would block every election.
+        // Ignore the report while a restore is pending. The peer may be left over from an earlier restore of
+        // the same backup, and its commit position would block every election.
         guard !replica.keyspace.history.isPendingRestore else { return }
         step(.committedElsewhere(committed), now, wall)
     }
@@ -70,8 +76,8 @@ extension Node {
         step(.stateLost(peer), now, wall)
     }
 
-    /// Whether the log is durable up to the proof entry. The node may then vote again, once that is recorded
-    /// on disk.
+    /// Whether the log is durable up to the no-op entry that this node proposed when rejoining. The node may
+    /// then vote again, once its voter state is updated on disk.
     public var hasCaughtUp: Bool {
         if isPlanted(.rejoinsWithoutProof) { return rejoining != nil }
         guard let proof = rejoining?.proof else { return false }

@@ -5,8 +5,8 @@ extension Node {
     /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
     public mutating func dropState() { replica.dropState() }
 
-    /// Sets how many bytes of writes are admitted until the next call: `bytes` of those that add data, and
-    /// `reserve` of those that finish work.
+    /// Sets how many bytes of writes are admitted until the next call. `bytes` limits writes that add data,
+    /// and `reserve` limits writes that finish work already in progress.
     public mutating func allowWrites(bytes: Int, reserve: Int = .max, at now: Instant, wall: WallTime) {
         replica.allowReserve(bytes: reserve)
         step(.memory(available: bytes), now, wall)

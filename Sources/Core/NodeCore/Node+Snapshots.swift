@@ -47,7 +47,7 @@ extension Node {
     /// Handles a received part.
     mutating func handlePart(_ id: UInt64, offset: UInt64, _ bytes: [UInt8], isLast: Bool, _ now: Instant) {
         guard let fetch = fetching, fetch.id == id else { return }
-        // After the last part only the disk remains, so there is no timeout.
+        // After the last part has arrived, only local disk work remains, so the fetch can't time out.
         fetching?.hasBegun = true
         fetching?.isComplete = isLast
         fetching?.needsNextRequest = !isLast

@@ -12,17 +12,17 @@ import Wire
 /// ``endTurn(at:wall:into:)`` once and performs the effects. A turn's writes share one disk write, and its
 /// messages share one request per peer.
 public struct Node: Sendable {
-    /// The cluster that it belongs to.
+    /// The cluster that this node belongs to.
     public let cluster: ClusterID
     /// This node's ID.
     public let localID: NodeID
-    /// Differs each time the process starts.
+    /// A number that identifies this run of the process. It differs after every restart.
     public let incarnation: UInt64
     /// The replicated state.
     public internal(set) var replica: Replica
     /// The links to the peers, in ascending order of ID.
     public internal(set) var links: [PeerLink]
-    /// The last ``Persist`` that is on disk.
+    /// The sequence number of the last ``Persist`` that is durable.
     public private(set) var durable: UInt64 = 0
 
     /// The last ``Persist`` requested, and since when the node has been waiting for the disk; `never` if it
@@ -42,16 +42,17 @@ public struct Node: Sendable {
     public internal(set) var isRemoved = false
     /// Why the node serves no clients and does not lead; nil while it is in service.
     public internal(set) var outOfService: OutOfService?
-    /// The comparison of its state with the other replicas'.
+    /// The state of the consistency check, which compares this node's state with the other replicas'.
     public internal(set) var consistency: ConsistencyState
 
-    /// The peers that have another history.
+    /// Tracks the peers whose data comes from a different bootstrap or restore.
     var historyGuard = HistoryGuard()
 
-    /// Exists while the node rejoins after losing its disk.
+    /// The progress of rejoining after a lost disk; nil at other times.
     var rejoining: Rejoining?
 
-    /// The last persist of this turn whose messages go to each peer, by link.
+    /// For each peer link, the sequence number of this loop iteration's last disk write that has messages for
+    /// that peer.
     var persistFor: [UInt64]
     var replicaEffects: [ReplicaEffect] = []
     var pending: [NodeEffect] = []
@@ -88,7 +89,7 @@ public struct Node: Sendable {
         return deadline
     }
 
-    /// Handles one event. Its effects are emitted at the end of the turn.
+    /// Handles one event. Its effects are emitted at the end of the loop iteration.
     public mutating func step(_ event: NodeEvent, at now: Instant, wall: WallTime) {
         switch event {
         case .timeout:
@@ -124,7 +125,7 @@ public struct Node: Sendable {
         }
     }
 
-    /// Ends a turn: flushes the replica, then builds the batches for the peers.
+    /// Ends a loop iteration: flushes the replica, then builds the message batches for the peers.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [NodeEffect]) {
         if rejoining != nil { requestProof(now, wall) }
         if !historyGuard.isEmpty || outOfService != nil { checkHistory(at: now, wall: wall) }
@@ -141,7 +142,7 @@ public struct Node: Sendable {
             index += 1
         }
         replicaEffects.removeAll(keepingCapacity: true)
-        // The responses to this turn's peer requests wait for this turn's disk write.
+        // Hold the responses to this loop iteration's peer requests until its disk write is durable.
         for index in links.indices {
             links[index].scheduleHeld(after: persistFor[index])
             persistFor[index] = 0
@@ -155,7 +156,8 @@ public struct Node: Sendable {
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Queues a message for a peer, to be sent at the end of the turn. Does nothing for an unknown peer.
+    /// Queues a message for a peer, to be sent at the end of the loop iteration. Does nothing for an unknown
+    /// peer.
     public mutating func send(_ message: PeerMessage, to peer: NodeID, at now: Instant, wall: WallTime) {
         guard let index = linkIndex(peer) else { return }
         let dropped = links[index].enqueue(message, at: now)
@@ -165,7 +167,7 @@ public struct Node: Sendable {
     /// Returns the index of a peer's link in ``links``, or nil.
     public func linkIndex(_ peer: NodeID) -> Int? { links.firstIndex { $0.id == peer } }
 
-    /// Steps the replica. Its effects are performed at the end of the turn.
+    /// Passes an event to the replica. Its effects are performed at the end of the loop iteration.
     mutating func step(_ event: ReplicaEvent, _ now: Instant, _ wall: WallTime) {
         replica.step(event, at: now, wall: wall, into: &replicaEffects)
     }

@@ -3,11 +3,13 @@ import Replication
 
 /// Why a node has stopped serving clients. It keeps its data and its diagnostics.
 public enum OutOfService: Sendable, Equatable {
-    /// Its state differed from the majority's at this log index.
+    /// The node's state differed from the majority's at this log index.
     case diverged(at: LogIndex)
-    /// Most voters, or their leader, have another history. This is the only transient reason.
+    /// Most voters, or their leader, have data from a different bootstrap or restore. This is the only
+    /// transient reason.
     case foreignHistory
-    /// It is the only voter of its history, and a cluster with another history counts it as a member.
+    /// The node is the only voter of its own cluster, but a cluster from a different bootstrap or restore
+    /// lists it as a member.
     case claimedByOtherHistory
 
     /// A stable name, which is also the code of the doctor's finding.
@@ -23,9 +25,12 @@ public enum OutOfService: Sendable, Equatable {
         switch self {
         case .diverged(let index): "its state diverged from the majority's, as found at log index \(index)"
         case .foreignHistory:
-            "its data come from another bootstrap or restore than the data of most voters"
+            "its data comes from a different cluster bootstrap or backup restore than the data of most voters"
         case .claimedByOtherHistory:
-            "it began a history of its own, but is a member of a cluster that has another history"
+            """
+            it was bootstrapped or restored as a single-voter cluster, but a different cluster with \
+            unrelated data lists it as a member
+            """
         }
     }
 
@@ -35,8 +40,9 @@ public enum OutOfService: Sendable, Equatable {
         case .diverged:
             "stop the node, move its data directory aside, and start it again with the same command"
         case .foreignHistory:
-            "to take the cluster's data, stop the node, move its data directory aside, and start it again "
-                + "with the same command; to keep this node's data, restore all members from one backup of it"
+            "to replace this node's data with the cluster's, stop the node, move its data directory "
+                + "aside, and start it again with the same command; to keep this node's data, restore all "
+                + "members from one backup of this node"
         case .claimedByOtherHistory:
             "to rejoin that cluster, stop the node, move its data directory aside, and start it again with "
                 + "the same command; to keep this node's data, stop the other cluster's nodes, delete the "
@@ -46,7 +52,8 @@ public enum OutOfService: Sendable, Equatable {
 }
 
 extension Node {
-    /// Takes the node out of service for the rest of its process. Only `foreignHistory` can be replaced.
+    /// Takes the node out of service until the process exits. An existing reason is kept unless it is
+    /// `foreignHistory`.
     public mutating func takeOutOfService(_ reason: OutOfService, at now: Instant, wall: WallTime) {
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         outOfService = reason

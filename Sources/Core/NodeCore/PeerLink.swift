@@ -10,7 +10,8 @@ public struct PeerLink: Sendable {
     struct HeldRequest {
         var id: PeerRequestID
         var since: Instant
-        /// The response waits until this persist is durable, so that it can carry the acknowledgement.
+        /// The response is held until the disk write with this sequence number is durable, so that it can
+        /// carry the acknowledgement.
         var releaseAfter: UInt64
         var wantsJSON: Bool
     }
@@ -28,12 +29,12 @@ public struct PeerLink: Sendable {
         var batchBytes = 4 << 20
         /// The size above which a request counts as large.
         var large = 128 << 10
-        /// The same threshold when requests take longer than ``slow``, because each redundant request then
-        /// delays others.
+        /// The size above which a request counts as large when round trips take longer than ``slow``. It is
+        /// lower, because on a slow link each redundant request delays others.
         var largeIfSlow = 16 << 10
         var slow = Instant.TimeAmount.milliseconds(100)
-        /// How long to suppress resending the entries of a request that is large only by the slow threshold.
-        /// It is limited because one of several connections on a low-bandwidth link may stall for seconds.
+        /// How long to suppress resending the entries of a request that exceeds only ``largeIfSlow``. The
+        /// time is limited because one of several connections on a low-bandwidth link may stall for seconds.
         var resendDelay = Instant.TimeAmount.milliseconds(700)
         /// How long the peer may take to acknowledge large entries before they are resent.
         var acknowledgement = Instant.TimeAmount.seconds(2)
@@ -97,9 +98,9 @@ public struct PeerLink: Sendable {
         var requests: [RequestID]
         var isLarge: Bool
         var bytes: Int
-        /// The log entries in it, if it is large.
+        /// The log entries in the request; recorded only for large requests.
         var entries: [EntryRange]
-        /// Until when resending them is suppressed.
+        /// The time until which the request's entries are not resent.
         var resendAfter: Instant
     }
 
@@ -154,8 +155,9 @@ public struct PeerLink: Sendable {
         return true
     }
 
-    /// Whether a message in the last recorded batch is a stale leadership transfer. The leader has either
-    /// aborted it and would be deposed needlessly, or resends it with each heartbeat.
+    /// Whether a message is a leadership transfer that arrived too late and should be ignored. If the leader
+    /// has aborted the transfer, acting on it would depose the leader needlessly. If not, the leader resends
+    /// it with each heartbeat.
     func isStale(_ message: PeerMessage, of batch: UInt64) -> Bool {
         if isPlanted(.heedsLateHandOver) { return false }
         return message.isLeadershipTransfer && seen.lateness(of: batch) > limits.maxTransferLateness
@@ -163,7 +165,7 @@ public struct PeerLink: Sendable {
 
     mutating func hold(_ request: HeldRequest) { held.append(request) }
 
-    /// Makes the requests held in this turn wait until persist `sequence` is durable.
+    /// Holds the responses to this loop iteration's requests until disk write `sequence` is durable.
     mutating func scheduleHeld(after sequence: UInt64) {
         for index in held.indices where held[index].releaseAfter == .max {
             held[index].releaseAfter = sequence
@@ -287,8 +289,9 @@ public struct PeerLink: Sendable {
         return reached ? [] : request.requests
     }
 
-    /// Records the silent loss of a batch or its response. It gives no round-trip sample, and its writes must
-    /// not be returned. On a partitioned link it counts as a failure.
+    /// Records that a request or its response was silently dropped. No round-trip time is sampled, and the
+    /// forwarded writes are not reported as undelivered, because they may have arrived. On a partitioned link
+    /// this counts as a failure.
     mutating func lost(_ batch: UInt64, isPartitioned: Bool) {
         _ = end(batch)
         guard isPartitioned else { return }
@@ -301,8 +304,8 @@ public struct PeerLink: Sendable {
         return lastBatch
     }
 
-    /// Takes what the next request has room for, or, for one that is to be small, what is small of all that
-    /// waits.
+    /// Removes and returns the queued messages that fit in the next request. If `areSmall` is true, it skips
+    /// messages that would make the request large.
     private mutating func takeMessages(areSmall: Bool) -> (messages: [PeerMessage], bytes: Int) {
         var (size, count) = (0, 0)
         let large = large

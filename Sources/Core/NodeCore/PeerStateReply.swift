@@ -6,7 +6,7 @@ import WAL
 public struct PeerStateReply: Sendable, Equatable {
     /// The member's voter state, or `none` if it doesn't know whether a cluster exists.
     public var voterState: Bootstrap.Reply
-    /// The last entry that it knows to be committed.
+    /// The last entry that the member knows to be committed.
     public var committed: LogPosition
     /// The last known state of the querying node, if any.
     public var lastKnownState: LastKnownPeerState?

@@ -116,7 +116,8 @@ public func restore<D: Disk>(
             limits: settings.logLimits)
         notes += log.recovered.notes
         if log.recovered.isTruncated, let newDisk = settings.newDisk {
-            // Record this before the log is written again, which would erase the evidence.
+            // Record the loss of the vote before the log is written again, because writing would erase the
+            // evidence of the truncation.
             voterState = VoterState(disk: newDisk, hasVote: false)
             try voterState?.write(to: directory.path, on: disk)
         }
@@ -135,7 +136,8 @@ public func restore<D: Disk>(
                     + "newest valid checkpoint ends at \(base.keyspace.appliedIndex): a checkpoint is "
                     + "missing or damaged")
         }
-        // The older checkpoint and the log cover these, and they must not be mistaken for valid ones later.
+        // Remove the damaged checkpoints, so that they are not mistaken for valid ones later. An older
+        // checkpoint and the log contain the same data.
         for position in base.damaged { try checkpoints.remove(position) }
         var abstains = settings.newDisk != nil
         if isPlanted(.emptyDiskVotes), voterState?.hasVote == false { abstains = false }
@@ -178,8 +180,8 @@ private func removeLeftovers<D: Disk>(
     }
 }
 
-/// Returns the directory's voter state. A new directory gets it before its identity, so a directory with an
-/// identity but no voter state predates that file.
+/// Returns the directory's voter state. In a new directory the voter state is written before the identity
+/// file, so a directory with only an identity file was created by an older release.
 private func loadVoterState<D: Disk>(
     in directory: borrowing DataDirectory<D>, _ newDisk: UInt64, _ disk: D
 ) throws(DataDirectoryError) -> VoterState? {

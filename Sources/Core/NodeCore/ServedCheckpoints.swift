@@ -21,7 +21,7 @@ struct ServedCheckpoints: Sendable {
         var inspector = CheckpointInspector()
     }
 
-    /// Oldest first.
+    /// The transfers being verified, oldest first.
     private var transfers: [Transfer] = []
     private var damages: [(position: LogPosition, reason: String)] = []
     private var nextReport = Instant.zero

@@ -1,10 +1,11 @@
 import Primitives
 
-/// Checks at startup whether a voter's data directory is stale, by asking the peers for its last known state.
+/// Checks at startup whether a voter's data directory is stale, by asking the peers what they last knew about
+/// this node.
 ///
 /// A directory restored from an older copy still says that the node may vote, but lacks its later votes and
 /// acknowledgements. The peers may remember those, so the node abstains until it has queried them. It waits
-/// only briefly for silent peers, so that one dead member does not cost another's vote.
+/// only briefly for silent peers, so that one dead member does not keep this node from voting.
 struct StaleDiskCheck: Sendable {
     /// How long to wait for the other peers after the first reply. Shorter than an election timeout.
     static var gracePeriod: Instant.TimeAmount { .milliseconds(300) }

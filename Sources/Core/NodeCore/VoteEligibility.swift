@@ -20,7 +20,7 @@ public struct VoteEligibility: Sendable {
 
     /// The voter state in the data directory. Nil if there is none, in which case the node may vote.
     public private(set) var voterState: VoterState?
-    /// Exists while the node may not vote.
+    /// The bootstrap protocol, which runs only while the node may not vote.
     public private(set) var bootstrap: Bootstrap?
     /// Exists while the peers are being asked whether a voter's data directory is stale.
     private var staleDiskCheck: StaleDiskCheck?
@@ -70,8 +70,8 @@ public struct VoteEligibility: Sendable {
     /// Returns this node's reply to a query from `peer`.
     public func stateReply(of node: Node, for peer: NodeID) -> PeerStateReply {
         let voterState = voterState ?? VoterState(disk: 0, hasVote: true)
-        // A node with entries but no vote can report neither that there is no cluster nor who bootstrapped
-        // it.
+        // A node that has log entries but may not vote replies "unknown": a cluster exists, but the node
+        // can't say which disks bootstrapped it.
         let isKnown = voterState.hasVote || node.replica.raft.lastIndex == .zero
         let raft = node.replica.raft
         return PeerStateReply(
@@ -158,13 +158,13 @@ public struct VoteEligibility: Sendable {
     public func abstentionReason(name: (NodeID) -> String) -> String? {
         guard let bootstrap else { return nil }
         if bootstrap.isReplaced {
-            return "its data directory has less data than the node once had, and it has not caught up "
-                + "yet; if most voters have lost their data, use parley recover and restore"
+            return "its data directory has lost data, and the node has not caught up with the leader yet; "
+                + "if most voters have lost their data, use parley recover and restore"
         }
         let names = bootstrap.pendingPeers.map(name).joined(separator: ", ")
         return names.isEmpty
             ? "the first member is about to bootstrap the cluster"
-            : "a new cluster starts when all members have reported that they are empty; waiting for: "
-                + "\(names) (down, or holding data)"
+            : "a new cluster starts only after all members have reported an empty data directory; "
+                + "waiting for: \(names) (down, or holding data)"
     }
 }

@@ -14,7 +14,7 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
 
     /// The level of releases that predate format levels.
     public static let first = FormatLevel(1)
-    /// Allows the log's time to be set back.
+    /// Allows the cluster time recorded in the log to be set back.
     public static let timeTurnsBack = FormatLevel(2)
     /// Adds content types to values.
     public static let contentTypes = FormatLevel(2)
@@ -26,7 +26,7 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let users = FormatLevel(2)
     /// Adds incremental cleanup of leases after very many of their keys are deleted.
     public static let sweptLeases = FormatLevel(2)
-    /// Adds the history's random identity to the state.
+    /// Adds the random history ID, which identifies one bootstrap or restore, to the state.
     public static let historyIdentity = FormatLevel(3)
     /// Adds the exchange of state digests between replicas.
     public static let stateDigests = FormatLevel(3)

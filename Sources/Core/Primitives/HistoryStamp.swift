@@ -1,13 +1,14 @@
-/// Identifies the history that a replica's state belongs to. Peers compare stamps before they accept
-/// messages.
+/// Identifies the bootstrap or restore that a replica's state descends from (its history). Peers compare
+/// stamps before they accept messages.
 public struct HistoryStamp: Hashable, Sendable {
-    /// A digest of the state that a restore began with; nil in a history that began empty.
+    /// A digest of the restored state; nil if the cluster was bootstrapped empty.
     ///
-    /// Members are restored one by one, so before the first commit this is all that they can share.
+    /// Members are restored one by one, so until the first commit this digest is the only identifier that
+    /// they share.
     public var origin: UInt64?
-    /// The random identity; nil until the log entry that assigns it is applied.
+    /// The random history ID; nil until the log entry that assigns it is applied.
     public var id: HistoryID?
-    /// The index of that entry.
+    /// The index of the log entry that assigned `id`.
     public var since = LogIndex.zero
 
     /// Creates a stamp. Without arguments it is that of an empty state, or of a release without identities.
@@ -15,7 +16,8 @@ public struct HistoryStamp: Hashable, Sendable {
         (self.origin, self.id, self.since) = (origin, id, since)
     }
 
-    /// Whether the state was restored and has not yet received its identity and its new counter values.
+    /// Whether the state was restored from a backup and has not yet been assigned its history ID and new
+    /// counter values.
     public var isPendingRestore: Bool { origin != nil && id == nil }
 
     /// Writes the binary encoding, in which zero means nil.

@@ -6,7 +6,8 @@
 public struct TimerWheel: Sendable {
     /// The tick length in nanoseconds, which is the most by which a slot is reported late.
     public static let tick: Int64 = 25_000_000
-    /// A power of two. Later deadlines go in the last bucket and are reinserted when it fires.
+    /// The number of buckets, a power of two. A deadline beyond the wheel's range goes in the last bucket and
+    /// is reinserted when that bucket fires.
     private static let bucketCount = 1024
     /// No tick: the slot has no valid entry.
     public static let none = Int64.max

@@ -2,7 +2,7 @@ public import Primitives
 
 /// One comparison of the replicas' states. Later rounds sort after earlier ones.
 public struct DigestRound: Sendable, Comparable {
-    /// The term of the leader that runs it.
+    /// The term of the leader that runs the round.
     public var term: Term
     /// The round's number within that term.
     public var number: UInt64
@@ -27,17 +27,17 @@ public struct DigestRound: Sendable, Comparable {
 public struct DigestReport: Sendable, Equatable {
     /// A replica's progress in a round.
     public enum Status: Sendable, Equatable {
-        /// It has not responded.
+        /// The replica has not responded.
         case unreachable
-        /// It has applied the log only up to this index.
+        /// The replica has applied the log only up to this index.
         case behind(LogIndex)
-        /// It has frozen its state and is hashing it.
+        /// The replica is hashing a copy of its state.
         case hashing
-        /// It had passed the round's index when it learned of the round.
+        /// The replica had already applied entries past the round's index when it learned of the round.
         case missed
-        /// It dropped the frozen state, because it needed the memory.
+        /// The replica dropped the copy of its state that it was hashing, because it needed the memory.
         case aborted
-        /// The digest of its state at the round's index.
+        /// The digest of the replica's state at the round's index.
         case digest(UInt64)
     }
 
@@ -45,7 +45,7 @@ public struct DigestReport: Sendable, Equatable {
     public var node: NodeID
     /// The replica's progress.
     public var status: Status
-    /// Whether it is out of service already; its digest is then shown, but not counted.
+    /// Whether the replica is already out of service. If so, its digest is shown but not counted.
     public var isOutOfService: Bool
 
     /// Creates a report.

@@ -69,7 +69,7 @@ public struct ForwardRejection: Sendable, Equatable {
 
     /// The term specified by the forward.
     public var term: Term
-    /// Why they were not proposed.
+    /// The reason why the writes were not proposed.
     public var reason: Reason
     /// The writes.
     public var requests: [RequestID]
@@ -86,7 +86,7 @@ public struct ForwardRejection: Sendable, Equatable {
 public struct InboxMessage: Sendable, Equatable {
     /// The sender's self-declared name.
     public var sender: String
-    /// The node whose inbox it is for.
+    /// The node whose inbox receives the message.
     public var recipient: String
     /// The channel name.
     public var channel: String

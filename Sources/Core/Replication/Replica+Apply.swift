@@ -3,7 +3,7 @@ import Primitives
 import Store
 
 extension Replica {
-    /// Applies committed entries, up to the per-turn limit, and responds to the waiting clients.
+    /// Applies committed entries, up to the limit per loop iteration, and responds to the waiting clients.
     mutating func applyCommitted(at now: Instant, into effects: inout [ReplicaEffect]) {
         var budget = limits.appliesPerTurn
         var end = raft.commit
@@ -13,7 +13,8 @@ extension Replica {
             budget -= 1
             let index = keyspace.appliedIndex.next
             guard var entry = cache[index] else {
-                preconditionFailure("entry \(index) is committed (\(raft.commit)) but not in memory")
+                preconditionFailure(
+                    "entry \(index) is committed but is not in the entry cache (commit index \(raft.commit))")
             }
             if isPlanted(.appliesByOwnClock) {
                 Command.setTime(WallTime(milliseconds: now.nanoseconds / 1_000_000), in: &entry.payload)
@@ -24,7 +25,7 @@ extension Replica {
             case .noop: keyspace.skip(index: entry.index, term: entry.term)
             case .configuration:
                 guard let decoded = try? Configuration(decoding: entry.payload) else {
-                    preconditionFailure("entry \(entry.index) is committed but holds no configuration")
+                    preconditionFailure("committed configuration entry \(entry.index) can't be decoded")
                 }
                 configuration = decoded
                 keyspace.skip(index: entry.index, term: entry.term)
@@ -38,8 +39,9 @@ extension Replica {
         releaseBarriers(into: &effects)
     }
 
-    /// Applies a command. One that changes very many keys is deferred to the next turn, so that this turn's
-    /// messages are sent first and all nodes apply it concurrently. Returns false if it was deferred.
+    /// Applies a command. A command that changes very many keys is deferred to the next loop iteration, so
+    /// that pending messages are sent first and all nodes apply it concurrently. Returns false if it was
+    /// deferred.
     private mutating func apply(
         _ entry: Entry, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
@@ -57,8 +59,9 @@ extension Replica {
         return true
     }
 
-    /// Resends the writes from earlier terms when the first entry of `term` is applied. Terms never decrease
-    /// along the log, so those not yet applied can never be committed.
+    /// Resends pending writes from earlier terms when the first entry of `term` is applied. This is safe:
+    /// terms never decrease along the log, so an earlier term's write that is not applied by now can never be
+    /// committed.
     private mutating func beginAppliedTerm(_ term: Term, at now: Instant) {
         appliedTerm = term
         guard !writes.isEmpty else { return }
@@ -79,8 +82,8 @@ extension Replica {
         hadLeaderContact = true
     }
 
-    /// Records when this node was last up to date with its leader. A leader that has committed nothing in its
-    /// term may not know its predecessor's commit index, so its followers don't either.
+    /// Records when this node was last up to date with its leader. Nothing is recorded until the leader has
+    /// committed an entry of its term, because until then its commit index may be stale.
     mutating func recordFreshness(at now: Instant) {
         let isCurrent =
             raft.role == .leader
@@ -90,9 +93,9 @@ extension Replica {
         hadLeaderContact = false
     }
 
-    /// Requests a checkpoint when the log since the last one outgrows the data, which keeps checkpoint I/O
-    /// proportional to log I/O. Also requests one when the newest is corrupt, even at the same position: the
-    /// log can't advance if the quorum needs the node that is waiting for it.
+    /// Requests a checkpoint when the log written since the last one is larger than the data, which keeps
+    /// checkpoint I/O proportional to log I/O. A corrupt checkpoint is replaced even if no entry was applied
+    /// since, because the quorum may depend on a follower that is waiting for that checkpoint.
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
@@ -131,8 +134,8 @@ extension Replica {
             appliedTerm = max(appliedTerm, position.term)
             configuration = reference.configuration
             logBytesSinceCheckpoint = 0
-            // A snapshot does not list its commands. It may include pending writes, except those of a later
-            // term than its last entry.
+            // A snapshot does not list the commands that it contains. Any pending write sent in or before the
+            // term of its last entry may be among them.
             for id in writes.sent(before: position.term.next) {
                 var mayResend = writes[id]?.isRejected == true
                 if isPlanted(.resendsAfterInstall) { mayResend = true }
@@ -143,8 +146,8 @@ extension Replica {
                 }
             }
         }
-        // If the log is reset, the persist that resets it also clears the cache. Otherwise the log extends
-        // beyond the snapshot, and the cache holds the unapplied entries.
+        // If the log is reset, the disk write that resets it also clears the entry cache. Otherwise the log
+        // extends beyond the snapshot, and the cache holds the unapplied entries.
         stepRaft(.snapshotInstalled(reference), at: now, into: &effects)
         releaseBarriers(into: &effects)
     }

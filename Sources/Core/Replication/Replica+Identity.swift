@@ -2,31 +2,32 @@ public import Consensus
 public import Primitives
 import Store
 
-/// A leader's progress in giving the history its identity.
+/// A leader's progress in proposing the history ID, which identifies this bootstrap or restore of the
+/// cluster.
 struct HistoryProposal: Sendable {
     /// The term in which `id` was chosen.
     var term = Term.zero
-    /// The first identity in the leader's log, which is the one that takes effect.
+    /// The first history ID in the leader's log, which is the one that takes effect.
     var id: HistoryID?
     var retryAt = Instant.zero
 }
 
 extension Replica {
-    /// When a leader has to propose an identity; never if there is nothing to propose.
+    /// When the leader must next propose a history ID; never if there is nothing to propose.
     var identityDeadline: Instant {
         keyspace.history.id == nil && raft.role == .leader && keyspace.agreedLevel >= .historyIdentity
             ? historyProposal.retryAt : .never
     }
 
-    /// As leader, proposes an identity while the history has none.
+    /// On the leader, proposes a history ID if the state has none yet.
     mutating func identifyHistory(at now: Instant, wall: WallTime) {
         guard raft.role == .leader else { return }
         if historyProposal.term != raft.term {
             historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity()?.id)
         }
         guard keyspace.agreedLevel >= .historyIdentity else { return }
-        // After a restore this command goes first in every batch, so that no other command is numbered before
-        // the counters have advanced.
+        // After a restore, propose this command ahead of all others. It advances the counters, and no other
+        // command may use them before that.
         let goesFirst = keyspace.history.isPendingRestore && !proposals.isEmpty
         guard goesFirst || now >= historyProposal.retryAt else { return }
         historyProposal.retryAt = now + limits.timerRetry
@@ -36,15 +37,15 @@ extension Replica {
         propose(.act(AnyAction(action)), wall: wall, first: true)
     }
 
-    /// The identity that a leader or candidate has in its log but has not applied yet. Peers that have
-    /// applied it recognise the node by this.
+    /// Returns the history ID that a leader or candidate has in its log but has not applied yet. Peers that
+    /// have applied the ID use it to recognise this node as part of their cluster.
     public mutating func unappliedIdentity() -> HistoryID? {
         guard keyspace.history.id == nil, raft.role != .follower else { return nil }
         let isKnown = raft.role == .leader && historyProposal.term == raft.term
         return isKnown ? historyProposal.id : firstUnappliedIdentity()?.id
     }
 
-    /// The first identity in the part of the log that is not applied, and the position of its entry.
+    /// Returns the first history ID in the unapplied part of the log, and the position of its entry.
     public func firstUnappliedIdentity() -> (id: HistoryID, position: LogPosition)? {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {

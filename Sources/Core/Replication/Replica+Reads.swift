@@ -79,8 +79,8 @@ struct PendingReads: Sendable {
         return rounds.remove(at: slot).reads
     }
 
-    /// Handles a failed request. If its round has no other in flight, the reads wait for a new round at
-    /// `instant` or later, and for a leader until `leaderDeadline`.
+    /// Handles a failed read index request. If its round has no other request in flight, the round's reads
+    /// are retried at `instant` or later. They wait for a leader until `leaderDeadline`.
     mutating func failRound(_ token: UInt64, retryAt instant: Instant, until leaderDeadline: Instant) {
         guard let slot = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return }
         rounds[slot].tokens.removeAll { $0 == token }
@@ -133,8 +133,8 @@ extension Replica {
         reads.insert(PendingReads.Pending(token: token, deadline: deadline, leaderDeadline: leaderDeadline))
     }
 
-    /// Requests one read index for all of this turn's reads (Raft thesis, section 6.4), and retries overdue
-    /// requests.
+    /// Requests one read index for all reads of this loop iteration (Raft thesis, section 6.4), and retries
+    /// overdue requests.
     mutating func startReadRound(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard raft.leader != nil else { return }
         // A leader needs no retry: its round ends, at the latest, when it steps down.

@@ -6,13 +6,14 @@ package import Store
 // which must behave identically on nodes with different resources.
 
 extension Replica {
-    /// The remaining write allowance, and the schedule for freeing history.
+    /// The bytes of writes that may still be accepted, and the schedule for freeing old revisions.
     struct WriteAllowance: Sendable {
         /// The bytes of writes that may be accepted until the caller checks memory again.
         var bytes = Int.max
-        /// The same for writes that finish work, which may continue when `bytes` is exhausted.
+        /// The bytes that may be accepted for writes that finish work in progress. Such writes continue when
+        /// `bytes` is exhausted.
         var reserve = Int.max
-        /// When history is freed next; never if there is none to free.
+        /// When expired revisions are next freed; never if there are none.
         var freeAt = Instant.never
     }
 
@@ -32,7 +33,8 @@ extension Replica {
         return !consumeAllowance(operation.storedBytes)
     }
 
-    /// The same for a command that another node has encoded.
+    /// Whether a command forwarded by another node exceeds the remaining allowance. If it fits, its size is
+    /// deducted.
     mutating func exceedsAllowance(forEncoded payload: [UInt8]) -> Bool {
         guard rejectsWrites || allowance.bytes < .max else { return false }
         if isPlanted(.takesForwardsWithoutMemory), !rejectsWrites { return false }
@@ -49,7 +51,7 @@ extension Replica {
         return false
     }
 
-    /// Sets how many bytes of writes that finish work are admitted until the next call.
+    /// Sets the byte allowance, until the next call, for writes that finish work in progress.
     public mutating func allowReserve(bytes: Int) { allowance.reserve = bytes }
 
     /// The memory that the state, the entry cache and pending writes use.
@@ -71,8 +73,8 @@ extension Replica {
         raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
     }
 
-    /// On the leader, frees expired history when there are no writes. Each command frees a few changes, so
-    /// many no-op commands (compactions to revision zero) are proposed.
+    /// On the leader, frees expired revisions when there are no writes. Applying any command frees a few old
+    /// changes, so the leader proposes many no-op commands (compactions to revision zero).
     mutating func driveFreeing(at now: Instant, wall: WallTime) {
         guard allowance.freeAt <= now else { return }
         allowance.freeAt = now + limits.freeingInterval
@@ -81,8 +83,8 @@ extension Replica {
         propose(noops: limits.freeingCommands, wall: wall)
     }
 
-    /// Schedules the freeing of history. History that has only just aged out is left to regular writes for a
-    /// while.
+    /// Schedules the freeing of expired revisions. Revisions that expired only recently are left for regular
+    /// writes to free.
     mutating func scheduleFreeing(at now: Instant, wall: WallTime) {
         let time = WallTime(milliseconds: wall.milliseconds - limits.freeingDelay.milliseconds)
         if !isActiveLeader || !keyspace.hasHistoryToFree(at: time) {

@@ -2,28 +2,28 @@ import Consensus
 public import Primitives
 import Store
 
-// The log's time follows the leader's clock forward and is paused while that clock is behind. Without
-// correction, a clock that was briefly ahead would delay everything scheduled by wall-clock time until real
-// time caught up.
+// The log's time is the wall-clock time recorded in log entries. It follows the leader's clock forward and is
+// paused while that clock is behind. Without correction, a clock that was briefly ahead would delay
+// everything scheduled by wall-clock time until real time caught up.
 
 extension Replica {
-    /// The milliseconds by which the log's time may be ahead of the leader's clock. Each trusted clock may
-    /// differ by a second from the majority.
+    /// The milliseconds by which the time recorded in the log may be ahead of the leader's clock. Each
+    /// trusted clock may differ by a second from the majority.
     public static let tolerance: Int64 = 3_000
     /// A clock set back by more than this many milliseconds is trusted only after a delay. Time zone errors
     /// are smaller, but a clock without a battery may have been reset.
     public static let maxClockError: Int64 = 26 * 3_600_000
-    /// How long such a clock must stay behind before it is trusted.
+    /// How long a clock that is behind by more than ``maxClockError`` must stay behind before it is trusted.
     private static let confirmationDelay = Instant.TimeAmount.seconds(60)
     /// The earliest plausible time: 2026-11-01.
     public static let oldestTime = WallTime(milliseconds: 1_793_491_200_000)
 
-    /// Whether the log's time is ahead of `wall` by more than the tolerance.
+    /// Whether the time recorded in the log is ahead of `wall` by more than the tolerance.
     func isAhead(of wall: WallTime) -> Bool {
         keyspace.lastTime.milliseconds - wall.milliseconds > Self.tolerance && wall >= Self.oldestTime
     }
 
-    /// On the leader, proposes to set the log's time back if it is ahead.
+    /// On the leader, proposes to set back the time recorded in the log if it is ahead of the leader's clock.
     mutating func correctTime(at now: Instant, wall: WallTime) {
         if isPlanted(.timeStaysAhead) { return timing.aheadSince = nil }
         guard isAhead(of: wall) else { return timing.aheadSince = nil }
@@ -45,7 +45,8 @@ extension Replica {
 }
 
 extension Operation {
-    /// Converts absolute start times into delays from `wall`, for use while the log's time is ahead.
+    /// Converts absolute start times into delays from `wall`. Used while the time recorded in the log is
+    /// ahead of the clock.
     func withRelativeStart(from wall: WallTime) -> Operation {
         if case .fenced(let fences, let operation) = self {
             return .fenced(fences, operation.withRelativeStart(from: wall))
@@ -56,7 +57,7 @@ extension Operation {
             let items = add.batch.items.map {
                 TaskBatch.Item($0.task.withRelativeStart(from: wall), after: $0.after)
             }
-            // The dependencies are unchanged, so the batch still has no cycle.
+            // The tasks' dependencies are unchanged, so rebuilding the task batch can't fail with a cycle.
             return (try? TaskBatch(items)).map { .act(AddTaskBatch($0)) } ?? self
         default: return self
         }

@@ -25,15 +25,16 @@ extension Replica {
         var term: Term?
         /// The timers whose firing is proposed but not yet applied.
         var firing: Set<UInt64> = []
-        /// The earliest time at which another batch is fired while one is in flight.
+        /// The earliest time at which more timers are fired while an earlier firing is not yet applied.
         var retryAt = Instant.zero
         /// The earliest time at which remaining times are recorded again.
         var nextRecording = Instant.zero
         /// The timers for absolute wall-clock times.
         var dates = WallClockTimers()
-        /// Since when the log's time has been ahead of this leader's clock; nil if it is not.
+        /// Since when the time recorded in the log has been ahead of this leader's clock; nil if it is not
+        /// ahead.
         var aheadSince: Instant?
-        /// The earliest time of the next proposal to set the log's time back.
+        /// The earliest time of the next proposal to set back the time recorded in the log.
         var nextTurnBack = Instant.zero
         /// The initial offset of the wall clock. Used only by a planted bug.
         var wallAhead: Int64?
@@ -45,7 +46,7 @@ extension Replica {
     /// Restarts all timers from a restored state.
     mutating func restartTimers(at now: Instant) {
         timing = Timing()
-        // Discard earlier events: the rows already reflect them.
+        // Discard earlier store events: the restored state already reflects them.
         _ = keyspace.takeNotifications()
         var queue = TimerQueue()
         keyspace.coordination.forEachTimer { number, duration, remaining in
@@ -145,7 +146,7 @@ extension Replica {
         timing.queue = queue
     }
 
-    /// Schedules the next timer check, after this turn's entries are applied.
+    /// Schedules the next timer check. Called after this loop iteration's entries are applied.
     mutating func scheduleTimerCheck(at now: Instant, wall: WallTime) {
         guard timing.term != nil else {
             // A leader that has just applied the first entry of its term begins at once.
@@ -161,7 +162,8 @@ extension Replica {
         nextTimer = next
     }
 
-    /// Proposes a command of the leader's own, before or after this turn's other proposals.
+    /// Proposes a command issued by the leader itself, before or after the other proposals of this loop
+    /// iteration.
     mutating func propose(_ command: CoordinationCommand, wall: WallTime, first: Bool = false) {
         let command = Command(requestID: .none, time: wall, operation: .coordinate(command))
         let proposal = QueuedProposal(

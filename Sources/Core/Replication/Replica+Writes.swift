@@ -14,27 +14,29 @@ struct PendingWrites: Sendable {
         var isInternal: Bool
         /// The deadline for finding a leader.
         var leaderDeadline: Instant
-        /// The term in which it was proposed or forwarded; nil while it is definitely not in any log.
+        /// The term in which the write was proposed or forwarded; nil while it is definitely not in any log.
         var sentTerm: Term?
-        /// Whether that term's leader rejected it, so that it waits for the next leader.
+        /// Whether the leader of `sentTerm` rejected the write, which then waits for the next leader.
         var isRejected = false
-        /// The number of times that it was proposed or forwarded, excluding attempts known to have failed.
+        /// The number of times that the write was proposed or forwarded, excluding attempts known to have
+        /// failed.
         var openAttempts = 0
 
-        /// Whether it is certain that it will not be committed unless it is sent again.
+        /// Whether the write definitely won't be committed unless it is sent again.
         var isInNoLog: Bool { sentTerm == nil || isRejected }
-        /// When it times out.
+        /// When the write times out.
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
 
-    /// Keyed by request; never iterated where order could reach an effect without sorting.
+    /// The pending writes by request ID. Sort before iterating if the order affects any effect, to stay
+    /// deterministic.
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
     /// The number of internal writes.
     private var internalCount = 0
-    /// Not yet sent, in the order of arrival.
+    /// The writes not yet sent, in order of arrival.
     var waiting: [RequestID] = []
-    /// To be forwarded at the end of this turn, in the order of arrival.
+    /// The writes to forward at the end of this loop iteration, in order of arrival.
     var toForward: [RequestID] = []
     /// The earliest time of the next submission after the leader was unreachable.
     var retryAt = Instant.zero
@@ -101,7 +103,7 @@ struct PendingWrites: Sendable {
     /// Records that one attempt was rejected.
     mutating func recordRejected(_ id: RequestID) { byRequest[id]?.openAttempts -= 1 }
 
-    /// Those sent in a term before `term`, in a fixed order.
+    /// Returns the writes sent in a term before `term`, in a deterministic order.
     func sent(before term: Term) -> [RequestID] {
         byRequest.filter { $0.value.sentTerm.map { $0 < term } ?? false }.keys
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
@@ -192,11 +194,12 @@ extension Replica {
         }
     }
 
-    /// Passes this turn's proposals to Raft.
+    /// Passes this loop iteration's proposals to Raft.
     mutating func propose(at now: Instant, into effects: inout [ReplicaEffect]) {
         defer { proposeMembers(at: now, into: &effects) }
         guard !proposals.isEmpty else { return }
-        // A term can't begin and be won in one turn, because a candidate's own vote waits for the disk.
+        // A node can't start and win an election within one loop iteration, because its own vote counts only
+        // once it is durable.
         assert(raft.role != .leader || proposals.allSatisfy { $0.term == raft.term })
         stepRaft(
             .propose(proposals.map { Proposal(kind: .command, payload: $0.payload) }), at: now, into: &effects
@@ -212,13 +215,17 @@ extension Replica {
         stepRaft(.propose([Proposal(kind: .configuration, payload: next.encode())]), at: now, into: &effects)
     }
 
-    /// Sends this turn's writes to the leader, split so that no message grows too large.
+    /// Sends this loop iteration's writes to the leader, split so that no message grows too large.
     mutating func forward(into effects: inout [ReplicaEffect]) {
         guard !writes.toForward.isEmpty else { return }
         let ids = writes.toForward
         writes.toForward.removeAll(keepingCapacity: true)
-        // The writes were selected in this turn, after its last event, so the leader has not changed.
-        guard let leader = raft.leader, leader != raft.id else { preconditionFailure("no leader: \(raft)") }
+        // The writes were selected after the last event of this loop iteration, so the leader can't have
+        // changed since.
+        guard let leader = raft.leader, leader != raft.id else {
+            preconditionFailure(
+                "writes are queued for forwarding, but no other node is leader; Raft state: \(raft)")
+        }
         var forward = Forward(term: raft.term, commands: [])
         var size = 0
         for id in ids {
@@ -278,7 +285,8 @@ extension Replica {
             switch rejection.reason {
             case .notLeader where raft.term > rejection.term:
                 writes.markUnsent(id, until: now + limits.leaderWait)
-            // The leader is transferring leadership or has stepped down, and this term has no other.
+            // The leader is transferring leadership or has stepped down. A term has only one leader, so the
+            // write must wait for the next term.
             case .notLeader: writes.markRejected(id, until: now + limits.leaderWait)
             case .overloaded: reject(id, .overloaded, into: &effects)
             case .storageFull: reject(id, .storageFull, into: &effects)
@@ -286,7 +294,7 @@ extension Replica {
         }
     }
 
-    /// Handles Raft's rejection of the last `count` proposals of this turn.
+    /// Handles Raft's rejection of the last `count` proposals of this loop iteration.
     mutating func rejectProposals(
         _ count: Int, _ reason: ProposalRejection, at now: Instant, into effects: inout [ReplicaEffect]
     ) {

@@ -22,14 +22,16 @@ public struct Replica: Sendable {
         public var entryCacheBytes = 8 << 20
         /// The maximum bytes of commands in one forward message.
         public var forwardBytes = 1 << 20
-        /// The maximum number of entries applied per turn.
+        /// The maximum number of entries applied per loop iteration.
         public var appliesPerTurn = 8_192
-        /// A command that changes more keys than this starts its own turn. Also the number of deferred
-        /// changes added to the history at a time.
+        /// A command that changes more keys than this is deferred to the start of the next loop iteration.
+        /// This is also the number of deferred changes added to the revision history at a time.
         public var changesPerTurn = 4_096
-        /// The interval between two such batches of history, which leaves most of the time for other work.
+        /// The interval between two additions of deferred changes to the revision history. It leaves most of
+        /// the time for other work.
         public var historyInterval = Instant.TimeAmount.milliseconds(4)
-        /// A checkpoint is due when the log since the last one outgrows both this and the data.
+        /// A checkpoint is due when the log written since the last one is larger than both this number of
+        /// bytes and the stored data.
         public var checkpointLogBytes = 64 << 20
         /// How long a write or read waits for a leader to be found.
         public var leaderWait = Instant.TimeAmount.seconds(2)
@@ -43,8 +45,8 @@ public struct Replica: Sendable {
         public var timersPerFiring = 64
         /// The maximum number of timers whose remaining time is recorded in one entry.
         public var timersPerRecording = 128
-        /// The delay before the next such entry if more remain, which limits them to a few percent of the
-        /// node's time.
+        /// The delay between log entries that record timers' remaining times, when one entry can't hold them
+        /// all. It limits this work to a few percent of the node's time.
         public var recordingInterval = Instant.TimeAmount.milliseconds(25)
         /// The time after which a timer is fired again if its firing was not applied.
         public var timerRetry = Instant.TimeAmount.seconds(1)
@@ -53,11 +55,13 @@ public struct Replica: Sendable {
         /// The format level assumed without a log entry, for simulations in which all nodes run the same
         /// build.
         public var minLevel = FormatLevel.first
-        /// The number of commands proposed together to free history. Each frees four changes.
+        /// The number of no-op commands proposed together to free expired revisions. Each frees four changes.
         public var freeingCommands = 1_024
-        /// The interval between two such proposals, which leaves most of the node's time for other work.
+        /// The interval between two proposals of commands that free expired revisions. It leaves most of the
+        /// node's time for other work.
         public var freeingInterval = Instant.TimeAmount.milliseconds(10)
-        /// How long expired history is left for client writes to free.
+        /// How long the leader waits for client writes to free expired revisions before it proposes no-op
+        /// commands to do so.
         public var freeingDelay = Instant.TimeAmount.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
         public var digestInterval: Instant.TimeAmount? = .seconds(5)
@@ -79,10 +83,10 @@ public struct Replica: Sendable {
     var areOthersShortOfSpace = false
     /// Whether the disk has been unresponsive for a long time. The node then leads only if no other does.
     public internal(set) var isStalled = false
-    /// When this node last had applied the commit index in its leader's latest message. The real staleness
-    /// may be greater by an election timeout, during which a deposed leader may not know it, plus the message
-    /// delay. Nil until a leader has confirmed the state since startup, because the age of the data on disk
-    /// is unknown.
+    /// The last time at which this node had applied everything that its leader reported as committed. The
+    /// real staleness may be greater by the message delay plus an election timeout, because a deposed leader
+    /// may not notice for that long. Nil until a leader has confirmed the state since startup, because the
+    /// age of the data on disk is unknown.
     public internal(set) var currentAsOf: Instant?
     /// The newest durable checkpoint.
     public internal(set) var checkpoint: SnapshotReference
@@ -94,11 +98,11 @@ public struct Replica: Sendable {
     var writes = PendingWrites()
     var reads = PendingReads()
     var proposals: [QueuedProposal] = []
-    /// The configuration to propose at the end of the turn, after the writes.
+    /// The configuration to propose at the end of the loop iteration, after the writes.
     var nextConfiguration: Configuration?
     var raftEffects: [Consensus.Effect] = []
     var appliedTerm: Term
-    /// An entry deferred to the next turn.
+    /// The index of an entry that is not applied until the next loop iteration.
     var deferredIndex: LogIndex?
     /// The index at which to freeze a copy of the state.
     var freezeAt: LogIndex?
@@ -109,25 +113,25 @@ public struct Replica: Sendable {
     var logBytesSinceCheckpoint = 0
     /// The highest commit index reported by any leader.
     var leaderCommit = LogIndex.zero
-    /// Whether a message from the leader arrived in this turn.
+    /// Whether a message from the leader arrived in this loop iteration.
     var hadLeaderContact = false
     var nextSweep = Instant.never
-    /// When to add the next batch of deferred changes to the history.
+    /// When to add the next deferred changes to the revision history.
     var nextHistory = Instant.zero
     var timing = Timing()
     /// When the timers are next checked.
     var nextTimer = Instant.never
     var allowance = WriteAllowance()
     var historyProposal = HistoryProposal()
-    /// A per-process random number, which becomes the identity of a history that has none.
+    /// A per-process random number, from which the history ID is taken if the cluster has none yet.
     public var entropy: UInt64 = 0
 
-    /// A proposal of this turn, and its origin.
+    /// A proposal queued in this loop iteration, and its origin.
     struct QueuedProposal: Sendable {
         var requestID: RequestID
-        /// The term it is meant for.
+        /// The term in which the write must be proposed.
         var term: Term
-        /// The follower that forwarded it, or nil for a client of this node.
+        /// The follower that forwarded the write, or nil for a client of this node.
         var origin: NodeID?
         var payload: [UInt8]
     }
@@ -152,7 +156,7 @@ public struct Replica: Sendable {
         precondition(
             tail.first.map { $0.index == keyspace.appliedIndex.next }
                 ?? (raft.lastIndex == keyspace.appliedIndex),
-            "the log's tail does not begin after \(keyspace.appliedIndex)")
+            "the unapplied log entries do not begin right after the applied index \(keyspace.appliedIndex)")
         self.raft = raft
         self.keyspace = keyspace
         self.limits = limits
@@ -246,7 +250,8 @@ public struct Replica: Sendable {
         }
     }
 
-    /// Ends a turn: proposes or forwards its writes, starts its reads, and applies committed entries.
+    /// Ends a loop iteration: proposes or forwards the queued writes, starts the queued reads, and applies
+    /// committed entries.
     public mutating func endTurn(at now: Instant, wall: WallTime, into effects: inout [ReplicaEffect]) {
         correctTime(at: now, wall: wall)
         submitWaiting(at: now, into: &effects)
@@ -261,7 +266,8 @@ public struct Replica: Sendable {
         performRaftEffects(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
         if lacksIdentity, keyspace.history.id != nil {
-            // Now instead of with the next entry, so that a restart finds the identity.
+            // Write the commit index now rather than with the next entry, so that the history ID is applied
+            // again after a restart.
             raft.persistCommit()
             raft.flush(at: now, into: &raftEffects)
             performRaftEffects(at: now, into: &effects)
@@ -322,7 +328,7 @@ public struct Replica: Sendable {
             case .replicate(let replicate):
                 self.replicate(replicate, into: &effects)
             case .proposed, .committed:
-                break  // Applied at the end of the turn.
+                break  // Entries are applied at the end of the loop iteration.
             case .transferEnded(let target, let outcome):
                 effects.append(.transferEnded(target: target, outcome))
             case .proposalRejected(let count, let reason):

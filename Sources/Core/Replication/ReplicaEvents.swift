@@ -109,7 +109,7 @@ public enum ReplicaEffect: Sendable {
     case applied(token: UInt64, RequestID, Outcome)
     /// The write was not applied, or its outcome is unknown.
     case rejected(token: UInt64, RequestID, WriteRejection)
-    /// A request whose first outcome was to wait has completed. Emitted on every node.
+    /// A request that had to wait, such as for a lock, has completed. Emitted on every node.
     case settled(RequestID, Outcome)
     /// The resource with this row changed, so its waiters should check again.
     case changed(RowKey)
@@ -151,7 +151,7 @@ public enum WriteRejection: Sendable, Equatable {
     case overloaded
     /// Disk space or memory is exhausted; not applied.
     case storageFull
-    /// It was proposed, and whether it will be committed is not known.
+    /// The write was proposed, but it is unknown whether it will be committed.
     case unknown
 
     /// Whether it is certain that the write will never take effect.

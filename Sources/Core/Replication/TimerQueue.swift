@@ -13,7 +13,7 @@ public struct TimerQueue: Sendable {
         var recordAt: Instant
     }
 
-    /// Never iterated, so that hash order can't influence effects.
+    /// The running timers by number. Never iterated, so that hash order can't influence effects.
     private var running: [UInt64: Running] = [:]
     /// The timers' deadlines. An entry is stale unless it equals its timer's deadline.
     private var due = TimerHeap<UInt64>()

@@ -2,13 +2,13 @@ import Primitives
 
 /// Timers for absolute wall-clock times, such as a task that may be claimed from noon on.
 ///
-/// The delay was computed from the log's time when the timer was armed. That time may have been wrong, and no
-/// time is measured while all nodes are down, so the leader checks its own wall clock.
+/// A timer's delay is computed from the time recorded in the log when the timer is armed. That time may be
+/// wrong, and no time is measured while all nodes are down, so the leader also checks its own wall clock.
 struct WallClockTimers: Sendable {
     private struct Date {
         var time: WallTime
-        /// Whether a client requested this exact time. After a restore that is unknown: it may have been a
-        /// relative delay, which must not be extended.
+        /// Whether a client requested this exact time. False for a timer loaded from saved state, because it
+        /// may have been a relative delay, which must not be extended.
         var isExact: Bool
     }
 

@@ -6,7 +6,7 @@ import Primitives
 
 /// A complete checkpoint on disk.
 public struct Checkpoint: Sendable, Hashable {
-    /// The last entry it covers.
+    /// The last entry that the checkpoint covers.
     public let position: LogPosition
     /// The file's length.
     public let bytes: Int
@@ -122,7 +122,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
     /// from queueing behind a large one.
     public static var syncBytes: Int { 512 << 10 }
 
-    /// The last entry it covers.
+    /// The last entry that the checkpoint covers.
     public let position: LogPosition
     /// The number of bytes appended.
     public private(set) var bytes = 0
@@ -161,7 +161,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
 
     /// Adds a chunk, or finishes if there is none.
     private mutating func attempt(_ chunk: [UInt8]?) throws(DiskError) {
-        precondition(isOpen, "the checkpoint is finished")
+        precondition(isOpen, "the checkpoint writer was used after it was closed")
         if let failure { throw failure }
         do {
             if let chunk {

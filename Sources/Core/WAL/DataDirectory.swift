@@ -4,9 +4,9 @@ public import Primitives
 
 /// The reason why a data directory can't be used.
 public enum DataDirectoryError: Error, Sendable, Equatable {
-    /// Another process uses it.
+    /// Another process is using the directory.
     case inUse(path: String)
-    /// It belongs to another node, cluster or group.
+    /// The directory belongs to another node, cluster or group.
     case foreign(path: String, reason: String)
     /// The identity file is corrupt.
     case damaged(file: String, reason: String)
@@ -135,7 +135,8 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         let stale = try attempt { () throws(DiskError) in try prepareForIdentity() }
         guard let stale else { throw .unidentified(path: path) }
         try attempt { () throws(DiskError) in
-            // From here until the rename, the log directory's contents count as leftovers.
+            // Until the identity file is renamed into place, files in the log directory count as leftovers of
+            // an unfinished initialization.
             try Self.write(IdentityFile.render(identity), to: temporaryPath, on: disk)
             try disk.syncDirectory(path)
             for name in stale { try disk.remove(logDirectory + "/" + name) }

@@ -7,9 +7,9 @@ import Primitives
 struct LogMetadata {
     /// An index entry: a location from which entries can be read sequentially.
     struct Mark: Equatable {
-        /// The entry there.
+        /// The index of the log entry at this location.
         var index: LogIndex
-        /// The segment.
+        /// The sequence number of the segment.
         var sequence: UInt64
         /// Where the entry's record starts in the segment.
         var offset: Int
@@ -21,8 +21,8 @@ struct LogMetadata {
     var terms: LogTerms
     /// The newest hard state; nil before there was one.
     var hardState: HardState?
-    /// Ascending by index and location. The entries between two marks are consecutive in one segment, except
-    /// for hard state and restart records.
+    /// The sparse index, ascending by log index and location. The entries between two marks are consecutive
+    /// in one segment, except for hard state and restart records.
     private(set) var marks: [Mark] = []
     private var bytesSinceMark = 0
 

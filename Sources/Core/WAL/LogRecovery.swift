@@ -94,8 +94,8 @@ struct LogRecovery<D: Disk> {
                     isTruncated = true
                     if isPlanted(.cutLogVotes) { isTruncated = false }
                     notes.append(
-                        "\(path) was \(found.header.capacity) bytes long and now is \(size): what the node "
-                            + "acknowledged may be missing")
+                        "the log segment \(path) shrank from \(found.header.capacity) to \(size) "
+                            + "bytes: entries or votes that the node acknowledged may be missing")
                 }
                 headers.append(found)
                 segments.append(Segment(sequence: sequence, file: file, size: size, base: found.header.base))
@@ -118,7 +118,13 @@ struct LogRecovery<D: Disk> {
                 reason: "the segment is missing")
         }
         metadata = LogMetadata(after: segments[0].base)
-        if first > 0 { notes.append("the log restarts after \(segments[0].base): older segments removed") }
+        if first > 0 {
+            notes.append(
+                """
+                the log was reset to begin after position \(segments[0].base), so older segments were removed
+                """
+            )
+        }
     }
 
     private mutating func scan(_ position: Int) throws(WALError) {
@@ -130,11 +136,21 @@ struct LogRecovery<D: Disk> {
             metadata = LogMetadata(after: segment.base)
             metadata.hardState = hardState
             configurations = []
-            notes.append("an interrupted compaction was completed: the log begins after \(segment.base)")
+            notes.append(
+                """
+                an interrupted log compaction was completed: the log now begins after position \
+                \(segment.base)
+                """
+            )
         }
         guard position == 0 || segment.base == metadata.terms.last else {
             throw corrupt(
-                segment, 0, "it follows \(segment.base), but the log ends at \(metadata.terms.last)")
+                segment, 0,
+                """
+                this segment begins after log position \(segment.base), but the preceding segments end at \
+                position \(metadata.terms.last)
+                """
+            )
         }
         let window = FileWindow(segment.file, size: segment.size, chunk: limits.readBytes)
         var scanner = SegmentScanner(
@@ -151,7 +167,12 @@ struct LogRecovery<D: Disk> {
             if isPlanted(.takesDamageForTornTail) { proof = nil }
             if let proof {
                 throw corrupt(
-                    segment, scanner.offset, "the record at \(proof) shows that this data was durable")
+                    segment, scanner.offset,
+                    """
+                    the data here is unreadable, but a later record at offset \(proof) shows that it had \
+                    been synced to disk
+                    """
+                )
             }
             (end, chain) = (scanner.offset, scanner.chain)
             let isTorn = try withWALError { () throws(DiskError) in try scanner.isTorn(on: disk) }
@@ -166,7 +187,12 @@ struct LogRecovery<D: Disk> {
             }
         } else if scanner.offset != expectedEnd || scanner.chain != headers[position + 1].header.previous {
             throw corrupt(
-                segment, scanner.offset, "the next segment says the records end at \(expectedEnd ?? 0)")
+                segment, scanner.offset,
+                """
+                the valid records end here, but the next segment's header says that they end at offset \
+                \(expectedEnd ?? 0)
+                """
+            )
         }
     }
 
@@ -191,7 +217,13 @@ struct LogRecovery<D: Disk> {
                 index <= terms.lastIndex.next, term >= (terms.term(at: index.previous) ?? .zero),
                 index > (metadata.hardState?.commit ?? .zero)
             else {
-                throw corrupt(segment, found.offset, "entry \(index) of term \(term) cannot be here")
+                throw corrupt(
+                    segment, found.offset,
+                    """
+                    entry \(index) of term \(term) has an unknown kind or is inconsistent with the preceding \
+                    log
+                    """
+                )
             }
             while let last = configurations.last, last.index >= index { configurations.removeLast() }
             if header.entryKind == Entry.Kind.configuration.rawValue {
@@ -218,10 +250,11 @@ struct LogRecovery<D: Disk> {
         guard state.commit <= last.index else {
             throw corrupt(
                 segments[segments.count - 1], end,
-                "the log ends at index \(last.index), but \(state.commit) is known to be committed")
+                "the log ends at index \(last.index), but index \(state.commit) is known to be committed")
         }
         if state.term < last.term {
-            notes.append("term raised from \(state.term) to \(last.term), the last entry's")
+            notes.append(
+                "the stored term was raised from \(state.term) to \(last.term) to match the last log entry")
             state = HardState(term: last.term, vote: nil, commit: state.commit)
             metadata.hardState = state
         }

@@ -42,7 +42,7 @@ struct SegmentDirectory<D: Disk> {
         guard name.utf8.count == 16 + suffix.utf8.count, name.hasSuffix(suffix),
             name.utf8.prefix(16).allSatisfy({ (48...57).contains($0) || (97...102).contains($0) })
         else { return nil }
-        // No number this large is ever assigned.
+        // No segment or spare is ever given a number of 2^62 or more.
         return UInt64(name.prefix(16), radix: 16).flatMap { $0 < 1 << 62 ? $0 : nil }
     }
 

@@ -67,8 +67,16 @@ struct SegmentHeader: Equatable {
             base: LogPosition(index: LogIndex(load(bytes, at: 48)), term: Term(load(bytes, at: 56))),
             isReset: flags & resetFlag != 0, previous: load(bytes, at: 68), previousEnd: previousEnd)
         header.capacity = Int(clamping: load(bytes, at: 80, as: UInt64.self))
-        guard header.base.index.rawValue < 1 << 62 else { throw corrupt("invalid base \(header.base)") }
-        guard header.sequence == sequence else { throw corrupt("it is segment \(header.sequence)") }
+        guard header.base.index.rawValue < 1 << 62 else {
+            throw corrupt("the segment header has an invalid starting log position: \(header.base)")
+        }
+        guard header.sequence == sequence else {
+            throw corrupt(
+                """
+                the segment header has sequence number \(header.sequence), which does not match the file name
+                """
+            )
+        }
         guard header.cluster == identity.cluster else {
             throw .foreign(file: file, reason: "cluster \(header.cluster), not \(identity.cluster)")
         }

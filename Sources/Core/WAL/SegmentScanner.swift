@@ -130,8 +130,9 @@ struct SegmentScanner {
         return position.map { RecordHeader(window.bytes, at: $0, seed: seed) != nil } ?? false
     }
 
-    /// Searches past the last valid record for a header that proves that more data had been durable, and
-    /// returns its offset. A header from the same unsynced batch proves nothing and is ignored.
+    /// Searches past the last valid record for a record header which shows that the unreadable data had been
+    /// synced, and returns that header's offset. Headers from the same unsynced write prove nothing and are
+    /// ignored.
     mutating func proofOfLoss(on disk: some Disk) throws(DiskError) -> Int? {
         let end = offset
         var position = aligned(end + 1, to: 8)

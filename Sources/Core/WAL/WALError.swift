@@ -29,14 +29,14 @@ extension WALError: CustomStringConvertible {
         switch self {
         case .noSpace(let error): "no disk space for the log: \(error)"
         case .disk(let error): "the log's disk failed: \(error)"
-        case .unusable: "the log is unusable since its disk failed"
+        case .unusable: "the log is unusable because of an earlier disk failure"
         case .absent(let directory): "the log is missing from \(directory)"
         case .alreadyExists(let directory): "there is a log in \(directory) already"
         case .corrupt(let file, let offset, let reason): "\(file) is damaged at offset \(offset): \(reason)"
         case .foreign(let file, let reason): "\(file) belongs to another node: \(reason)"
         case .unsupportedVersion(let file, let version):
             "\(file) has format version \(version), which this release does not support"
-        case .compacted(let first): "the log begins at index \(first)"
+        case .compacted(let first): "the requested entries were compacted; the log begins at index \(first)"
         }
     }
 }

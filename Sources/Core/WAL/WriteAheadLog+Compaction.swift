@@ -28,7 +28,8 @@ extension WriteAheadLog {
         spareWasRecycled()
     }
 
-    /// Whether the log still has the entry after which the segment was begun, so that it could begin there.
+    /// Whether the log still contains the entry that precedes this segment, so that older segments can be
+    /// removed.
     private func containsBase(of position: Int) -> Bool {
         let base = segments[position].base.index
         guard base > metadata.terms.base.index, let mark = metadata.mark(before: base) else { return true }

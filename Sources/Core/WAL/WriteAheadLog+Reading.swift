@@ -4,9 +4,8 @@ public import Consensus
 public import Primitives
 
 extension WriteAheadLog {
-    /// The entries from `from` up to but not including `to`, as many as there are and as fit in `maxBytes` of
-    /// payload, but at least one if there is one. Sees what is not synced yet. Each record's checksums are
-    /// verified.
+    /// Returns the entries in `from..<to` that exist and fit in `maxBytes` of payload, but at least one if
+    /// any exists. Entries that are not synced yet are included. Each record's checksums are verified.
     ///
     /// Throws ``WALError/compacted(first:)`` if the log begins after `from`.
     public func entries(from: LogIndex, to: LogIndex, maxBytes: Int = .max) throws(WALError) -> [Entry] {
@@ -28,7 +27,7 @@ extension WriteAheadLog {
                 let entry = try nextEntry(&scanner)
                 guard entry.index >= next else { continue }
                 guard entry.index == next else {
-                    throw damaged(scanner, "found entry \(entry.index) where \(next) was written")
+                    throw damaged(scanner, "found log entry \(entry.index) where entry \(next) was expected")
                 }
                 budget -= entry.payload.count
                 if budget < 0 && !result.isEmpty { return result }
@@ -53,7 +52,9 @@ extension WriteAheadLog {
             } catch {
                 throw .disk(error)
             }
-            guard let found else { throw damaged(scanner, "a record that was written is missing") }
+            guard let found else {
+                throw damaged(scanner, "a log record that was written earlier can no longer be read")
+            }
             let header = found.header
             guard header.kind == .entry, let kind = Entry.Kind(rawValue: header.entryKind) else { continue }
             let payload = scanner.window.bytes[found.payload..<found.payload + Int(header.length)]

@@ -16,7 +16,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     var segmentDirectory: SegmentDirectory<D>
     /// The segments on disk, oldest first; never empty.
     var segments: [Segment]
-    /// The pending batches of segments that are now full, oldest first.
+    /// The unwritten records of segments that are now full, one batch per segment, oldest first.
     var unwritten: [Batch] = []
     /// The batch that receives the next record.
     var tail: Batch
@@ -84,8 +84,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         recovered = recovery.recovered
     }
 
-    /// Returns the batch for the next record: in the newest segment after a restart record, or in a new
-    /// segment if that doesn't fit.
+    /// Returns the write buffer for the next record after recovery. It continues the newest segment after a
+    /// restart record, or starts a new segment if that record doesn't fit.
     private static func continuation(
         of recovery: LogRecovery<D>, identity: DirectoryIdentity, limits: Limits
     ) -> Batch {
@@ -131,8 +131,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         for entry in entries {
             precondition(
                 entry.index <= metadata.terms.lastIndex.next && entry.index > self.hardState.commit,
-                "entry \(entry.index) in a log that ends at \(metadata.terms.last), "
-                    + "committed \(self.hardState.commit)"
+                "can't append entry \(entry.index): it would leave a gap or replace a committed entry "
+                    + "(last position \(metadata.terms.last), commit index \(self.hardState.commit))"
             )
             let size = RecordHeader.recordBytes(payload: entry.payload.count)
             if size > tail.remainingCapacity { rollOver(needing: size) }

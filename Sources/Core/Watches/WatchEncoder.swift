@@ -5,8 +5,8 @@ import Primitives
 import Store
 import WatchProtocol
 
-/// Changes of one revision that are sent together on a stream, each with the index of the range that it
-/// matched.
+/// The changes of one revision that are sent together on a stream. Each change is paired with the index of
+/// the watched range that it matched.
 struct Selection: Hashable, Sendable {
     struct Hit: Hashable, Sendable {
         var part: Int
@@ -14,7 +14,7 @@ struct Selection: Hashable, Sendable {
         var changeIndex: Int
     }
 
-    /// Ordered by range, then by key.
+    /// The matching changes, ordered by watched range and then by key.
     var hits: [Hit] = []
     /// Whether more of the same revision follows in another chunk.
     var more = false

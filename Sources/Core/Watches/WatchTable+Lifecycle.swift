@@ -158,7 +158,7 @@ extension WatchTable {
 
     // MARK: Assigning streams to readers
 
-    /// Detaches a stream from its current reader.
+    /// Detaches a stream from the reader (shared or catch-up) that currently sends it changes.
     private mutating func leave(_ slot: UInt32) {
         switch watchers[Int(slot)].state {
         case .free: break
@@ -198,7 +198,8 @@ extension WatchTable {
         queue.append(slot)
     }
 
-    /// Requests a report of a stream's unsent bytes before the next step.
+    /// Asks the table's owner to report how many bytes are still buffered for a stream, before the next call
+    /// of `step`.
     mutating func requestReport(for slot: UInt32) {
         guard !watchers[Int(slot)].isReportRequested, !watchers[Int(slot)].isAwaitingDrain else { return }
         watchers[Int(slot)].isReportRequested = true
@@ -207,7 +208,8 @@ extension WatchTable {
 
     // MARK: Sending
 
-    /// Like ``canSend(_:_:)``, but records the size that did not fit, to avoid retrying too early.
+    /// Like ``canSend(_:_:)``, but also records the size of a chunk that does not fit, so that the send is
+    /// not retried too early.
     mutating func checkCapacity(_ slot: UInt32, _ bytes: Int) -> Bool {
         let fits = canSend(slot, bytes)
         watchers[Int(slot)].blockedBytes = fits ? 0 : bytes

@@ -21,8 +21,9 @@ extension WatchTable {
         _ keyspace: Keyspace, at now: Instant, into effects: inout [WatchEffect]
     ) {
         guard case .success(let indices) = keyspace.changeIndices(from: frontier.next) else {
-            // The shared reader's position was compacted, because a snapshot replaced the store. Each stream
-            // that needs compacted changes detects that itself.
+            // The revision that the shared reader needs next was compacted, because a Raft snapshot replaced
+            // the store. Hand all streams to catch-up readers, which detect whether their own next revision
+            // was compacted.
             isLate = false
             return unsyncAll(upTo: keyspace.revision)
         }
@@ -67,7 +68,8 @@ extension WatchTable {
         }
     }
 
-    /// Leaves a very large revision to the catch-up readers of the streams that it may affect.
+    /// Skips a very large revision in the shared reader. Each stream that the revision may affect reads it
+    /// with its own catch-up reader instead.
     private mutating func deferLargeRevision(
         _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace
     ) {
@@ -88,8 +90,9 @@ extension WatchTable {
         startCatchUp(slot, .unsynced)
     }
 
-    /// Sends one revision to the synced streams that it matches. Once the chunk counter reaches `limit`, the
-    /// remaining streams become unsynced, so that a large fan-out cannot delay the shared reader.
+    /// Sends one revision to the synced streams that it matches. Once the count of sent chunks reaches
+    /// `limit`, the remaining streams are moved to catch-up readers, so that a large fan-out cannot delay the
+    /// shared reader.
     private mutating func broadcast(
         _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace, upTo limit: UInt64,
         at now: Instant, into effects: inout [WatchEffect]
@@ -101,7 +104,8 @@ extension WatchTable {
             let group = groups[Int(number)]
             guard counters.chunks < limit, keyspace.cost(of: selection, for: group.filter) <= limits.line
             else {
-                // The step's budget is spent, or the changes need more than one chunk.
+                // Either this step has sent its maximum number of chunks, or the changes need more than one
+                // chunk. Move the group's streams to catch-up readers.
                 groups[Int(number)].synced = []
                 for slot in group.synced { fallBehind(slot, revision, isSlow: false) }
                 continue

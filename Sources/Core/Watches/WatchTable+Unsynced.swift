@@ -1,5 +1,6 @@
-// Catch-up readers serve single streams that start in the past or with a snapshot, or that fell behind. They
-// take turns, one bounded slice at a time. A stream ends if the changes that it needs have been compacted.
+// A catch-up reader serves one watch stream that starts at a past revision, starts with a snapshot, or fell
+// behind. The readers run round-robin, each doing a bounded amount of work (a slice) at a time. A stream ends
+// if the changes that it needs have been compacted.
 
 import Primitives
 import Store
@@ -21,18 +22,19 @@ private struct Budget {
     var isSpent: Bool { bytes <= 0 || changes <= 0 }
 }
 
-/// The reason that a slice ended.
+/// The reason that a catch-up reader stopped sending.
 private enum SliceEnd {
     /// The budget is spent, and more data remains.
     case more
-    /// The client must read some data first.
+    /// The stream's send buffer is full, so the client must read some data first.
     case full
     /// The stream moved to another reader, or has ended.
     case finished
 }
 
 extension WatchTable {
-    /// Gives each queued stream a slice in turn, until the step's budget is spent.
+    /// Runs the catch-up readers of the queued streams round-robin, until the byte and change limits of this
+    /// step are reached.
     mutating func runCatchUpReaders(
         _ keyspace: Keyspace, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
@@ -67,7 +69,7 @@ extension WatchTable {
         into effects: inout [WatchEffect]
     ) -> SliceEnd {
         guard var reader = snapshots[slot] else {
-            preconditionFailure("a stream in the snapshot state has no reader")
+            preconditionFailure("a watch stream that is sending its initial snapshot has no snapshot reader")
         }
         let filter = filter(of: slot)
         while reader.part < filter.parts.count {

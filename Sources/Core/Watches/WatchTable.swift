@@ -32,8 +32,8 @@ public struct WatchTable: Sendable {
     public struct Limits: Sendable {
         /// The maximum number of streams per node.
         public var watchers = 20_000
-        /// The maximum unsent bytes per stream. Holding back changes costs nothing, so this is only large
-        /// enough for an efficient socket write.
+        /// The maximum number of unsent bytes buffered per stream. Further changes simply stay in the store's
+        /// history, so the buffer only needs to be large enough for an efficient socket write.
         public var unsent = 32 << 10
         /// The budget for the unsent bytes of all streams, which is divided equally among them.
         public var totalUnsent = 256 << 20
@@ -154,19 +154,20 @@ struct Watcher: Sendable {
     var isQueued = false
     /// Whether the stream is in the list of report requests.
     var isReportRequested = false
-    /// Whether the owner will report when the buffer has drained, so that no request is needed.
+    /// Whether the table's owner will report when the stream's send buffer has drained. If so, the table need
+    /// not request a report.
     var isAwaitingDrain = false
     var group: UInt32 = 0
     var token: UInt64 = 0
     /// The first revision that has not been sent. Unused while the stream is synced.
     var next = Revision.zero
-    /// The number of that revision's changes already processed.
+    /// The number of changes of revision `next` that have already been processed.
     var done = 0
     /// An upper bound on the unsent bytes.
     var unsent = 0
     /// The size of the last chunk that did not fit, or zero if it did.
     var blockedBytes = 0
-    /// The number of revisions until the stream's limit.
+    /// The number of revisions that may still be sent before the stream ends.
     var remainingRevisions = Int.max
     /// The time at which data was last sent.
     var lastSent = Instant.zero

@@ -1,5 +1,5 @@
-// The messages that one node sends another at the end of a turn, as the body of one HTTP request or response.
-// The layout is in Wire.docc/PeerFormat.md.
+// The messages that one node sends another at the end of a loop iteration, as the body of one HTTP request or
+// response. The layout is in Wire.docc/PeerFormat.md.
 public import Clocks
 import Consensus
 public import Primitives
@@ -7,7 +7,7 @@ public import Replication
 
 /// A batch of messages from one node to another.
 public struct Envelope: Sendable, Equatable {
-    /// The cluster that both belong to.
+    /// The cluster that the sender and the recipient belong to.
     public var cluster: ClusterID
     /// The consensus group that the messages are about.
     public var group: GroupID
@@ -15,7 +15,7 @@ public struct Envelope: Sendable, Equatable {
     public var from: NodeID
     /// The recipient. Any other node rejects the batch.
     public var to: NodeID
-    /// Differs each time the sender's process starts.
+    /// A number that identifies the sender's process. It differs after every restart.
     public var incarnation: UInt64
     /// The batch's sequence number for this peer within the sender's incarnation, used to detect duplicates.
     public var batch: UInt64
@@ -23,9 +23,11 @@ public struct Envelope: Sendable, Equatable {
     public var clock: HybridTime?
     /// The format level of the sender's cluster. Nodes that don't support it reject the batch.
     public var level = FormatLevel.first
-    /// The history of the sender's state; sent from level 3 on.
+    /// Identifies the bootstrap or restore that the sender's state descends from. Sent from format level 3
+    /// on.
     public var history = HistoryStamp()
-    /// The identity in the sender's log, if the sender is a leader or candidate and has not applied it yet.
+    /// The history ID in the sender's log, if the sender is a leader or candidate and has not applied that
+    /// entry yet.
     public var unappliedHistoryID: HistoryID?
     /// The messages, in order.
     public var messages: [PeerMessage]
@@ -66,8 +68,8 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
         case .unknownVersion(let version):
             "peer message version \(version) is unknown; this node supports up to "
                 + "\(Envelope.version(of: .newest))"
-        case .damaged: "the checksum of the batch does not match"
-        case .malformed: "the batch is malformed"
+        case .damaged: "the checksum of the batch of peer messages does not match"
+        case .malformed: "the batch of peer messages is malformed"
         case .json(let reason): reason
         }
     }

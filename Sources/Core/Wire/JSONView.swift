@@ -29,7 +29,7 @@ extension Envelope {
         do throws(JSONError) {
             value = try JSONValue(parsing: text)
         } catch {
-            throw .json("not JSON: \(error)")
+            throw .json("the request body is not JSON: \(error)")
         }
         let object = try JSONFields(value, "envelope")
         try object.allowOnly(["cluster", "group", "from", "to", "incarnation", "batch", "clock", "messages"])
@@ -44,7 +44,7 @@ extension Envelope {
             try fields.allowOnly(["unix_ms", "counter"])
             guard let milliseconds = Int64(exactly: try fields.unsigned("unix_ms")),
                 let counter = UInt16(exactly: try fields.unsigned("counter"))
-            else { throw .json("'clock' is not a valid hybrid time") }
+            else { throw .json("'clock' is not a valid hybrid logical clock timestamp") }
             clock = HybridTime(WallTime(milliseconds: milliseconds), counter)
         }
         messages = []
@@ -113,7 +113,7 @@ extension PeerMessage {
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
         case "note", "forward_refused", "digest":
-            // These refer to a node's own requests, so a hand-written one has no meaning.
+            // These message types refer to a node's own requests, so a hand-written one has no meaning.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")
         default:
             self = .consensus(
@@ -172,7 +172,7 @@ extension Message.Body {
             for element in try fields.array("entries") {
                 let offset = UInt64(entries.count)
                 guard previous.index.rawValue < .max - offset - 1 else {
-                    throw .json("the index is too large")
+                    throw .json("the log index of an entry is too large")
                 }
                 entries.append(try Entry(json: element, index: previous.index + (offset + 1)))
             }
@@ -240,7 +240,9 @@ extension Entry {
         }
         if fields.has("index") {
             let stated = try fields.counter("index", LogIndex.self)
-            guard stated == index else { throw .json("found entry \(stated) where \(index) was expected") }
+            guard stated == index else {
+                throw .json("found an entry with index \(stated) where \(index) was expected")
+            }
         }
         self.init(
             index: index, term: try fields.counter("term"), kind: kind,
@@ -263,7 +265,7 @@ extension Forward.TracedCommand {
     fileprivate init(json value: JSONValue) throws(WireError) {
         let fields = try JSONFields(value, "trace")
         guard let index = Int(exactly: try fields.unsigned("command")) else {
-            throw .json("'command' is too large")
+            throw .json("the 'command' index of a trace is too large")
         }
         let state = fields.has("tracestate") ? try fields.string("tracestate") : ""
         let parent = Array(try fields.string("traceparent").utf8)
@@ -304,7 +306,7 @@ private func base64(_ bytes: [UInt8]) -> JSONValue {
 
 private func decodeBase64(_ value: JSONValue) throws(WireError) -> [UInt8] {
     guard let text = value.string, let bytes = Base64.decode(Array(text.utf8)) else {
-        throw .json("not base 64")
+        throw .json("a binary field is not base 64 text")
     }
     return bytes
 }

@@ -37,7 +37,8 @@ public struct AEAD: ~Copyable {
             let plaintext = process(ciphertext, key, nonce, associated, encrypts: false),
             EVP_CIPHER_CTX_ctrl(context, EVP_CTRL_AEAD_SET_TAG, Int32(tag.count), &tag) == 1, finish()
         else {
-            // Otherwise a later TLS call on this thread would report this error as its own.
+            // Clear OpenSSL's error queue, or a later TLS call on this thread would report this error as its
+            // own.
             ERR_clear_error()
             return nil
         }
@@ -57,7 +58,8 @@ public struct AEAD: ~Copyable {
         return isDone ? output : nil
     }
 
-    /// GCM has no output left at this point.
+    /// Finalizes the cipher operation and returns whether it succeeded. GCM produces no further output in
+    /// this step.
     private func finish() -> Bool {
         var (unused, count): (UInt8, Int32) = (0, 0)
         return EVP_CipherFinal_ex(context, &unused, &count) == 1

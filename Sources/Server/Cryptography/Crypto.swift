@@ -11,7 +11,8 @@ public enum Crypto {
         return bytes
     }
 
-    // Fetched once, because fetching takes longer than a digest. It is never modified or freed.
+    // The SHA-256 implementation is fetched once, because fetching takes longer than computing a digest. It
+    // is never modified or freed.
     nonisolated(unsafe) private static let algorithm = EVP_MD_fetch(nil, "SHA256", nil)
 
     /// Returns the SHA-256 digest.

@@ -12,7 +12,7 @@ struct ByteSink {
 
     init(limit: Int) { self.limit = limit }
 
-    /// Must be called exactly once, after the last transfer.
+    /// Frees the buffer's memory. Must be called exactly once, after the last transfer.
     mutating func free() {
         memory?.deallocate()
         memory = nil
@@ -29,7 +29,7 @@ struct ByteSink {
 
     var bytes: UnsafeBufferPointer<UInt8> { UnsafeBufferPointer(start: memory, count: count) }
 
-    /// Returns false if the limit would be exceeded.
+    /// Appends bytes to the buffer. Returns false if the size limit would be exceeded.
     mutating func append(_ source: UnsafeRawPointer, _ size: Int) -> Bool {
         guard size <= limit - count else {
             isOverLimit = true

@@ -10,7 +10,7 @@ public struct ClientFiles: Sendable, Equatable {
     public var certificate: String?
     /// The PEM file with the certificate's private key.
     public var key: String?
-    /// Replaces libcurl's own use of the files.
+    /// Callbacks that load the TLS files and verify servers in place of libcurl's built-in handling.
     public var hooks: TLSHooks?
 
     /// Creates the hooks for ``ofProcess``. A program sets this once, before it starts any threads.
@@ -46,9 +46,9 @@ extension EasyHandle {
             } else {
                 set(CURLOPT_CAINFO, authorities)
             }
-            // Otherwise libcurl would also trust the system's CA directory.
+            // Clear the CA path, or libcurl would also trust the system's CA directory.
             set(CURLOPT_CAPATH, UnsafeRawPointer?.none)
-            // Otherwise libcurl caches the CA file for a day.
+            // Disable the CA cache, or libcurl would keep using the old CA file for a day.
             set(CURLOPT_CA_CACHE_TIMEOUT, 0)
         }
         guard files.hooks?.hasIdentity != true else { return state }

@@ -55,7 +55,7 @@ public struct CurlError: Error, Sendable, Hashable, CustomStringConvertible {
         }
     }
 
-    /// The reason.
+    /// The error message.
     public var description: String { reason }
 
     private static func kind(of code: CURLcode) -> Kind {

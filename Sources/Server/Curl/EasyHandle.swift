@@ -80,8 +80,9 @@ struct EasyHandle: ~Copyable {
 struct HeaderList: ~Copyable {
     let list: UnsafeMutablePointer<curl_slist>?
 
-    /// Takes lines such as `Name: value`. A name with an empty value suppresses libcurl's own header. Signed
-    /// requests can't suppress `Expect` this way, because libcurl would sign that line too.
+    /// Creates the list from lines such as `Name: value`. A name with an empty value suppresses the header
+    /// that libcurl would generate. Signed requests can't suppress `Expect` this way, because libcurl would
+    /// sign that line too.
     init(_ lines: [String], isSigned: Bool = false) {
         var list: UnsafeMutablePointer<curl_slist>?
         for line in (isSigned ? [] : ["Expect:"]) + lines {

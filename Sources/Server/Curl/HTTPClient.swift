@@ -149,8 +149,8 @@ public struct HTTPClient: ~Copyable {
         }
     }
 
-    /// Formats the header lines for libcurl. Suppresses its default form content type for a body that has no
-    /// type.
+    /// Formats the header lines for libcurl. If the request has a body but no content type, suppresses
+    /// libcurl's default form content type.
     private static func lines(of request: CurlRequest) -> [String] {
         let lines = request.headers.map { $0.value.isEmpty ? "\($0.name);" : "\($0.name): \($0.value)" }
         let hasType = request.headers.contains { $0.name.lowercased() == "content-type" }

@@ -218,7 +218,7 @@ public struct MultiHandle: ~Copyable {
         callbackState.pointee.now = now
         slots[slot].isBusy = true
         let code = curl_multi_add_handle(multi, slots[slot].easy.pointer)
-        precondition(code == CURLM_OK, "curl_multi_add_handle: \(code.rawValue)")
+        precondition(code == CURLM_OK, "curl_multi_add_handle failed with code \(code.rawValue)")
     }
 
     private mutating func act(_ socket: Int32, _ events: Int32, _ now: Instant) {
@@ -226,7 +226,8 @@ public struct MultiHandle: ~Copyable {
         var running: Int32 = 0
         let code = curl_multi_socket_action(multi, socket, events, &running)
         precondition(
-            code == CURLM_OK || code == CURLM_BAD_SOCKET, "curl_multi_socket_action: \(code.rawValue)")
+            code == CURLM_OK || code == CURLM_BAD_SOCKET,
+            "curl_multi_socket_action failed with code \(code.rawValue)")
     }
 
     private mutating func release(_ slot: Int) {
@@ -268,7 +269,7 @@ private struct Slot: ~Copyable {
     let response: UnsafeMutablePointer<ByteSink>
     var body = ByteSink(limit: .max)
     var kind = Kind.none
-    /// Retained because libcurl does not copy the lists.
+    /// The transfer's header lists. They are retained here because libcurl does not copy them.
     private var headers: Headers?
     var isBusy = false
     private var address: String?

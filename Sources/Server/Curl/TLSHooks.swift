@@ -29,9 +29,11 @@ final class TLSHookState {
 
     init(_ hooks: TLSHooks, for easy: borrowing EasyHandle) {
         (self.hooks, handle) = (hooks, easy.pointer)
-        // A resumed session would skip the verification, and keep the client's previous certificate.
+        // Disable TLS session resumption. A resumed session would skip certificate verification and keep the
+        // client's previous certificate.
         easy.set(CURLOPT_SSL_SESSIONID_CACHE, 0)
-        // With another TLS library libcurl has no authorities and no certificate, so https fails.
+        // If libcurl was built with a TLS library other than OpenSSL, the hooks can't be installed. libcurl
+        // then has no authorities and no certificate, so https requests fail.
         guard parley_curl_has_openssl() != 0 else { return }
         easy.set(CURLOPT_SSL_CTX_DATA, UnsafeRawPointer(Unmanaged.passUnretained(self).toOpaque()))
         _ = parley_curl_set_tls_function(handle) { _, context, data in

@@ -7,8 +7,8 @@ struct ConnectionTable: ~Copyable {
     private struct SlotMetadata {
         var generation: UInt32 = 0
         var isOpen = false
-        /// The tick of the slot's current timer wheel entry. It outlives the connection, so that a frequently
-        /// reused slot leaves at most one stale entry.
+        /// The tick of the slot's current timer wheel entry. The value is kept after the connection closes,
+        /// so that a frequently reused slot leaves at most one stale entry in the wheel.
         var scheduled = TimerWheel.none
     }
 

@@ -1,4 +1,4 @@
-// Lets the owner reject a request by its head while a large body is still arriving.
+// Lets the server's owner reject a request based on its headers while a large body is still arriving.
 
 public import HTTP
 public import Primitives

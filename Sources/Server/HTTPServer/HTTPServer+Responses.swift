@@ -18,9 +18,9 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Starts a streaming response. With `length`, exactly that many bytes must follow, including
-    /// `head.body`. A half-closed client gets the rest only with `length` or `isFinite`. Returns false if the
-    /// connection is closed.
+    /// Starts a streaming response. If `length` is set, the body must have exactly that many bytes, including
+    /// `head.body`. A client that has half-closed the connection receives the rest of the stream only if
+    /// `length` or `isFinite` is set. Returns false if the connection is closed.
     public mutating func beginStream(
         _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
@@ -80,9 +80,9 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Sets whether ``Inbound/closed(_:)`` is reported even without a request in flight, and as soon as the
-    /// client closes its side. This detects a crashed peer process, or a client that has abandoned a long
-    /// poll. A watched client can't half-close.
+    /// Sets whether the connection is watched. For a watched connection, ``Inbound/closed(_:)`` is reported
+    /// as soon as the client closes its side, even without a request in flight. This detects a crashed peer
+    /// process, or a client that has abandoned a long poll. A watched client can't half-close.
     ///
     /// TCP keepalive also detects a client that vanishes because of a power or network failure
     /// (``enableKeepalive(on:timeout:)``).
@@ -106,7 +106,8 @@ extension HTTPServer {
         if table[index].peerHasEnded { touch(index) }
     }
 
-    /// How long a watched client may leave keepalive probes unanswered.
+    /// How long the client of a connection passed to ``watch(_:_:)`` may leave TCP keepalive probes
+    /// unanswered.
     static var keepaliveTimeout: Instant.TimeAmount { .seconds(30) }
 
     /// Enables TCP keepalive, with a probe every few seconds, and closes the connection if the client's host
@@ -132,8 +133,8 @@ extension HTTPServer {
     mutating func dispatchNextRequest(_ index: Int, into inbox: inout [Inbound]) {
         guard let request = table[index].nextRequest() else { return }
         if table[index].reserved == .unproven {
-            // This is the first request, so it came from a read and the connection will be flushed
-            // afterwards.
+            // The connection need not be marked for flushing here. Its first request always comes from a
+            // read, and a flush follows every read.
             guard reserve.matches(request) else {
                 return table[index].respond(Self.overloadedResponse, at: tickContext)
             }

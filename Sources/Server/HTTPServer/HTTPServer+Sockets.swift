@@ -7,11 +7,11 @@ public import Platform
 public import Primitives
 
 extension HTTPServer {
-    /// Ends the iteration with one write per connection that has output. Adds pipelined requests and closed
-    /// connections to the inbox.
+    /// Ends the event loop iteration with one write per connection that has output. Adds pipelined requests
+    /// and closed connections to the inbox.
     ///
-    /// All ordinary responses are written first, then a bounded number of streams. The remaining streams are
-    /// written by later calls, in order, and ``deadline`` is immediate until then.
+    /// All ordinary responses are written first, then a bounded number of streams. Later calls write the
+    /// remaining streams in order, and ``deadline`` stays due until all are written.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         decrypt(into: &inbox)
         guard !touched.isEmpty || !streams.isEmpty else { return }
@@ -74,8 +74,8 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Updates the total size of the arriving bodies. While it exceeds the limit, a large body that grows is
-    /// rejected, unless it is the only one.
+    /// Updates the total size of the request bodies that are still arriving. While the total exceeds the
+    /// limit, a request whose large body grows further is rejected, unless no other body is arriving.
     mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
@@ -97,7 +97,8 @@ extension HTTPServer {
     ) {
         table[index].isTouched = false
         if table[index].tlsState == .handshake {
-            // During a handshake, only a close or a timeout can be due.
+            // During a TLS handshake there is no HTTP output to write, so only close the connection or
+            // schedule its timeout.
             if table[index].http.shouldClose { return remove(index) }
             return schedule(index, table[index].deadline)
         }
@@ -217,8 +218,8 @@ extension HTTPServer {
         }
     }
 
-    /// Evicts the oldest unqualified connection from the reserve, so that silent clients can't lock out
-    /// qualifying requests.
+    /// Closes the oldest connection that holds a reserved slot but has not sent a qualifying request, so that
+    /// silent clients can't occupy all reserved slots.
     private mutating func dropUnproven() -> Bool {
         let oldest = reserved.first { table[Int($0)].reserved == .unproven }
         guard let oldest else { return false }
@@ -226,8 +227,8 @@ extension HTTPServer {
         return true
     }
 
-    /// Creates a connection for a reserved slot. It has a short head timeout, and rejects other requests
-    /// before reading their bodies.
+    /// Creates a connection for a reserved slot. The connection has a short timeout for the request head, and
+    /// rejects a request that does not qualify for the slot before reading its body.
     private func reservedConnection(for connectionInfo: ConnectionInfo) -> Connection {
         var limits = limits
         limits.headTimeout = Self.reservedHeadTimeout

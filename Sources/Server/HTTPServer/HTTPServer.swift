@@ -44,8 +44,8 @@ public struct HTTPServer: ~Copyable {
         /// Returns whether a request qualifies for a reserved slot. Its body may not have arrived yet.
         public var matches: @Sendable (Request) -> Bool
 
-        /// Reserves slots for the matching requests. If none match, the slots only serve to send clients the
-        /// 503 response.
+        /// Reserves slots for the requests that `matches` accepts. By default no request matches, and the
+        /// slots are used only to send a 503 response to clients over the limit.
         public init(slots: Int = 128, matches: @escaping @Sendable (Request) -> Bool = { _ in false }) {
             self.slots = slots
             self.matches = matches
@@ -145,8 +145,8 @@ public struct HTTPServer: ~Copyable {
     private static var handshakeEventSlot: UInt32 { .max - 1 }
 
     /// Starts a graceful shutdown. Each connection closes after at most one more response, to a request that
-    /// is in flight or arriving. Idle connections close now. Watched connections and later ones are not
-    /// affected.
+    /// is in flight or arriving. Idle connections close now. Connections passed to ``watch(_:_:)``, and
+    /// connections accepted later, are not affected.
     public mutating func finishConnections(at now: Instant) {
         advance(to: now)
         for index in 0..<table.slotCount where table.isOpen(index) && !table[index].isWatched {
@@ -155,7 +155,7 @@ public struct HTTPServer: ~Copyable {
         }
     }
 
-    /// Whether only watched connections remain open.
+    /// Whether all connections have closed, except those passed to ``watch(_:_:)``.
     public var isDrained: Bool {
         !(0..<table.slotCount).contains { table.isOpen($0) && !table[$0].isWatched }
     }

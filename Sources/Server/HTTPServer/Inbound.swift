@@ -33,7 +33,8 @@ public struct ConnectionInfo: Sendable, Equatable {
 
 /// An event that the server passes to its owner.
 public enum Inbound: Sendable {
-    /// A complete request, which needs exactly one response. Pipelined requests are passed on after that.
+    /// A complete request, which needs exactly one response. The connection's next pipelined request is
+    /// passed on only after that response.
     case request(ConnectionID, Request)
     /// The connection has closed, and its ID is no longer valid. Reported if a request or stream was in
     /// flight, or if the connection was watched.

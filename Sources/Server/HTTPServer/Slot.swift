@@ -33,7 +33,7 @@ struct Slot: ~Copyable {
     var tlsState = TLSState.unknown
     /// The client's address and TLS details.
     private(set) var connectionInfo: ConnectionInfo
-    /// Owns the session that `encryption` refers to.
+    /// The TLS session. It is stored here to keep the unowned `encryption` reference valid.
     private var session: TLSSession?
     private var encryption: TLSSession.Reference?
 
@@ -133,7 +133,8 @@ extension Slot {
     /// broken.
     mutating func write(at tickContext: TickContext) -> Int? {
         let waiting = http.outputCount
-        // Capturing the socket would borrow the slot and force a copy of `http`.
+        // Copy the socket number first. Capturing the socket in the closure would borrow the slot and force a
+        // copy of `http`.
         let (number, encryption) = (socket.number, encryption)
         switch http.withOutput({ encryption?.send($0) ?? Descriptor.send($0, to: number) }) {
         case .transferred(let count):
@@ -175,7 +176,8 @@ extension Slot {
 
     var isStreaming: Bool { http.isStreaming }
 
-    /// Returns true, once per request by the owner, when the output has drained.
+    /// Returns true if the owner has asked for a drain notification and the output is now empty. Returns true
+    /// only once for each such request.
     mutating func takeDrainReport() -> Bool {
         guard reportsDrain, http.outputCount == 0 else { return false }
         reportsDrain = false

@@ -1,6 +1,7 @@
 import Primitives
 
-/// The transport's state for one peer: its send queue, addresses and connection backoff.
+/// The transport's state for one peer: its queue of batches (request bodies of protocol frames), its
+/// addresses and its connection backoff.
 struct Peer {
     struct Batch {
         let number: UInt64
@@ -11,7 +12,8 @@ struct Peer {
     private(set) var route = Route()
     /// The number of transfers in flight to this peer.
     var inFlight = 0
-    /// Batches fail immediately until this time, because a connection attempt failed.
+    /// The end of the backoff after a failed connection attempt. Until then, sends to this peer fail
+    /// immediately.
     private(set) var backoffUntil = Instant.zero
     private var backoff = Instant.TimeAmount.zero
     private var queue: [Batch] = []
@@ -85,7 +87,8 @@ struct Route {
         return addresses[current]
     }
 
-    /// Replaces the addresses, and keeps the current one if it is still listed. Returns true if it changed.
+    /// Replaces the addresses, and keeps using the current one if it is still listed. Returns true if the
+    /// address in use changed.
     mutating func replace(with found: [String], of authority: String) -> Bool {
         let used = isKnown ? addresses[current] : nil
         self.authority = authority

@@ -68,7 +68,7 @@ public final class PeerTransport: Sendable {
     /// Posts a command. Returns false, and drops the command, if the queue is full.
     public func post(_ command: PeerCommand) -> Bool { commands.post(command) }
 
-    /// Posts several commands, and returns how many from the start of the batch were accepted.
+    /// Posts several commands in order, and returns how many fit into the queue.
     public func post(contentsOf batch: some Collection<PeerCommand>) -> Int {
         commands.post(contentsOf: batch)
     }

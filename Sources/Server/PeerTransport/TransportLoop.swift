@@ -81,7 +81,8 @@ struct TransportLoop: ~Copyable {
                 }
             }
             batch.removeAll(keepingCapacity: true)
-            // New transfers are due immediately, and starting them here saves an iteration.
+            // libcurl's timer is due immediately for new transfers. Running it here saves an event loop
+            // iteration.
             if multi.deadline <= now { multi.timeout(at: now) }
             while let finished = multi.takeFinished() { complete(finished) }
             if nextStallCheck <= now { failStalledBatches() }
@@ -99,7 +100,8 @@ struct TransportLoop: ~Copyable {
         while watched.count <= socket { watched.append(false) }
         defer { watched[socket] = !interest.isEmpty }
         guard !interest.isEmpty else { return poller.remove(number: change.socket) }
-        // A failure means that libcurl has closed the socket. Its own timeouts then end the transfer.
+        // Ignore a failure, which means that libcurl has closed the socket. libcurl's timeouts then end the
+        // transfer.
         try? poller.set(
             number: change.socket, token: UInt64(change.socket), for: interest, isNew: !watched[socket])
     }
@@ -137,7 +139,7 @@ struct TransportLoop: ~Copyable {
         switch ended {
         case .send(let peer, let batch): complete(finished, peer, batch)
         case .fetch(let fetch): complete(finished, fetch)
-        case .none: preconditionFailure("an unknown transfer finished")
+        case .none: preconditionFailure("libcurl reported a finished transfer in an unused slot")
         }
     }
 
@@ -262,7 +264,7 @@ extension TransportLoop {
         fetch.markRequested(at: now)
         let chunk = min(UInt64(fetch.chunk), fetch.remaining)
         let (last, overflow) = fetch.offset.addingReportingOverflow(chunk - 1)
-        guard !overflow else { return failFetch(fetch, "the offset is too large") }
+        guard !overflow else { return failFetch(fetch, "the requested byte offset is too large") }
         guard let route = peers[fetch.peer]?.route, route.isKnown else {
             return failFetch(fetch, Self.unknownAddressReason)
         }

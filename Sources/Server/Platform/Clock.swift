@@ -13,8 +13,8 @@ public enum Clock {
         return Instant(nanoseconds: read(CLOCK_BOOTTIME))
     }
 
-    /// Returns the length of the next wait in nanoseconds, at most one second. Kernel timeouts exclude time
-    /// in which the machine is suspended, so the clock must be rechecked regularly.
+    /// Returns how long to wait for `deadline` in nanoseconds, capped at one second. The cap forces a regular
+    /// recheck of the clock, because kernel timeouts do not count time in which the machine is suspended.
     static func waitInterval(until deadline: Instant) -> Int64 {
         min(max(0, (deadline - now()).nanoseconds), 1_000_000_000)
     }

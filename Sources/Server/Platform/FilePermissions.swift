@@ -18,8 +18,8 @@ public enum FilePermissions {
         return stat(path, &status) == 0 && status.st_mode & S_IRWXO != 0
     }
 
-    /// Removes the permissions of other users from a file or directory of this user. Those of the group
-    /// stay. Does nothing for a directory with the sticky bit, such as `/tmp`, or if `chmod` fails.
+    /// Removes all permissions of other users from a file or directory that this user owns. Group permissions
+    /// are kept. Does nothing for a directory with the sticky bit, such as `/tmp`, or if `chmod` fails.
     public static func closeToOthers(_ path: String) {
         var status = stat()
         if stat(path, &status) == 0, let mode = closedMode(status) { chmod(path, mode) }

@@ -84,7 +84,9 @@ public final class Mailbox<Element: Sendable>: Sendable {
     /// `batch` must be empty, because its storage is swapped with the queue's. Call this when the event is
     /// signalled; each call makes one system call.
     public func drain(into batch: inout [Element]) {
-        precondition(batch.isEmpty, "the batch's storage becomes the queue's, so it must be empty")
+        precondition(
+            batch.isEmpty,
+            "drain(into:) needs an empty array, because the array's storage is swapped with the queue's")
         // Reset before the swap. Resetting afterwards could lose the wake-up for a newly posted element.
         wakeup.reset()
         elements.withLock { swap(&$0, &batch) }

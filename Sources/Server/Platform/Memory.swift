@@ -64,7 +64,7 @@ public enum Memory {
     /// Returns the process's resident bytes, including reclaimable pages.
     public static func resident() -> Int { pages().resident * sysconf(Int32(_SC_PAGESIZE)) }
 
-    /// Kept open, because it is read ten times a second.
+    /// The descriptor of `/proc/self/statm`. It is kept open, because the file is read ten times a second.
     private static let pageCounts = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
 
     private static func pages() -> (resident: Int, ofFiles: Int) {

@@ -127,7 +127,9 @@ public struct Poller: ~Copyable, Sendable {
             }
         } while count == 0 && Clock.now() < deadline
         let code = count < 0 ? errno : 0
-        precondition(count >= 0 || code == EINTR, "epoll_wait: errno \(code) is a bug in this program")
+        precondition(
+            count >= 0 || code == EINTR,
+            "epoll_wait failed with errno \(code), which indicates a bug in this program")
         for index in 0..<max(0, Int(count)) { ready.append(Ready(events[index])) }
     }
 

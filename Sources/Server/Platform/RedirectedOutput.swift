@@ -1,6 +1,6 @@
 import Glibc
 
-/// A descriptor that was redirected to a regular file, and can follow its path after log rotation.
+/// A descriptor that was redirected to a regular file. The file's path can be reopened after log rotation.
 public struct RedirectedOutput: Sendable {
     /// Standard error as it was when this property was first read.
     public static let standardError = RedirectedOutput(STDERR_FILENO)
@@ -9,7 +9,8 @@ public struct RedirectedOutput: Sendable {
     public let path: String
     private let descriptor: Int32
 
-    /// Returns nil for a terminal, a pipe, a socket or an unlinked file.
+    /// Looks up the file that the descriptor refers to. Returns nil for a terminal, a pipe, a socket or an
+    /// unlinked file.
     public init?(_ descriptor: Int32) {
         var buffer = [CChar](repeating: 0, count: Int(PATH_MAX))
         let length = readlink("/proc/self/fd/\(descriptor)", &buffer, buffer.count)
@@ -25,14 +26,16 @@ public struct RedirectedOutput: Sendable {
     /// descriptor is unchanged.
     public func reopen() throws(SystemError) {
         guard let old = currentStatus else { throw SystemError(code: EBADF, call: "fstat") }
-        // The process may lack permission to open a file that its supervisor opened for it.
+        // Do not reopen a file that was not rotated. The process may lack permission to open a file that its
+        // supervisor opened for it.
         guard !isAtPath(old) else { return }
         // Without O_NONBLOCK, a pipe in the file's place would block until it has a reader.
         let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
         let file = Descriptor(owning: try systemCall("open") { Glibc.open(path, flags, old.st_mode & 0o666) })
         let number = file.number
         try systemCall("dup2") { dup2(number, descriptor) }
-        // After `>file 2>&1`, standard output would keep the rotated file's space in use.
+        // If standard output goes to the same file (`>file 2>&1`), redirect it too. Otherwise it would keep
+        // the rotated file's disk space in use.
         var output = stat()
         if fstat(STDOUT_FILENO, &output) == 0, (output.st_dev, output.st_ino) == (old.st_dev, old.st_ino) {
             _ = dup2(number, STDOUT_FILENO)

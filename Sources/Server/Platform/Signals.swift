@@ -45,8 +45,9 @@ public struct SignalSource: ~Copyable, Sendable {
         return Signal.allCases.first { $0.number == number }
     }
 
-    /// Keeps SIGHUP pending until a source collects it, and records the path of standard error for the
-    /// reload. A node calls it first, so that log rotation cannot end it while it starts or joins.
+    /// Keeps SIGHUP pending until a ``SignalSource`` collects it, and records the path of standard error so
+    /// that the file can be reopened. A node calls this first, so that a SIGHUP from log rotation cannot
+    /// terminate the node while it starts or joins a cluster.
     public static func deferHangUp() {
         var set = sigset_t()
         sigemptyset(&set)

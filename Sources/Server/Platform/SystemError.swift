@@ -36,7 +36,9 @@ public func systemCall<Value: SignedInteger>(
         if result >= 0 { return result }
         let code = errno  // Read before anything else can overwrite it.
         if code == EINTR { continue }
-        precondition(code != EBADF && code != EFAULT, "\(call): errno \(code) is a bug in this program")
+        precondition(
+            code != EBADF && code != EFAULT,
+            "\(call) failed with errno \(code), which indicates a bug in this program")
         throw SystemError(code: code, call: call.description)
     }
 }

@@ -74,7 +74,8 @@ public struct TCPListener: ~Copyable, Sendable {
         do throws(SystemError) {
             let listener = descriptor.number
             let socket = Descriptor(owning: try systemCall("accept4") { parley_accept(listener) })
-            // This fails only if the client has already disconnected, which the first read will report.
+            // Setting TCP_NODELAY fails only if the client has already disconnected, which the first read
+            // will report.
             try? setOption(socket.number, Int32(IPPROTO_TCP), TCP_NODELAY, 1)
             return .connection(socket)
         } catch {
@@ -206,7 +207,9 @@ extension Descriptor {
         switch code {
         // Treat EINTR like EAGAIN. Polling is level-triggered, so the next iteration retries.
         case EAGAIN, EINTR: return .blocked
-        case EBADF, EFAULT: preconditionFailure("errno \(code) is a bug in this program")
+        case EBADF, EFAULT:
+            preconditionFailure(
+                "a socket call failed with errno \(code), which indicates a bug in this program")
         default: return .broken(code)
         }
     }

@@ -15,7 +15,7 @@ public struct OwnedThread: ~Copyable, Sendable {
     /// Waits for the thread to exit.
     public consuming func join() {
         let failure = parley_join_thread(thread)
-        precondition(failure == 0, "pthread_join: errno \(failure)")
+        precondition(failure == 0, "pthread_join failed with errno \(failure)")
         discard self
     }
 }

@@ -31,7 +31,8 @@ public struct CertificateProblem: Sendable, Equatable {
                 error.isOutOfDate ? .outOfDate : error.code == X509_V_ERR_CERT_REVOKED ? .revoked : .untrusted
             add(kind, "fails verification against \(authorities): \(error)")
         }
-        // Check only the leaf, because a chain file may hold expired cross-certificates that no client needs.
+        // Check the validity period of the leaf certificate only, because a chain file may hold expired
+        // cross-certificates that no client needs.
         let (now, leaf) = (Clock.wallTime(), identity.leaf)
         if problems.first?.kind != .outOfDate, leaf.notAfter <= now || leaf.notBefore > now {
             let state = leaf.notBefore > now ? "is not yet valid" : "has expired"
@@ -58,7 +59,8 @@ public struct CertificateProblem: Sendable, Equatable {
     }
 }
 
-/// The expiry of a current CRL, or the earliest among the certificates of one kind in one file.
+/// The expiry time of a CRL that is in use, or the earliest expiry time among one file's certificates of one
+/// kind.
 public struct Expiry: Sendable, Equatable {
     /// The kinds of objects that expire.
     public enum Kind: String, Sendable {
@@ -75,7 +77,8 @@ public struct Expiry: Sendable, Equatable {
     public let subject: String
     /// The end of the validity period, or the CRL's next update.
     public let time: WallTime
-    /// When to start warning: 14 days earlier; for a CRL a quarter of its lifetime, and at most 3 days.
+    /// When to start warning of the expiry. For a certificate, this is 14 days before it expires. For a CRL,
+    /// the notice is a quarter of its lifetime, but at most 3 days.
     public let warningTime: WallTime
 
     /// Returns all expiries, with the earliest first within each file and kind.

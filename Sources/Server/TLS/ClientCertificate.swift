@@ -1,9 +1,11 @@
 /// The identity in a verified client certificate: a node or a user.
 public struct ClientCertificate: Sendable, Hashable {
-    /// The common name, which is a user's name. A node without one has its first alternative name.
+    /// The certificate's common name, which for a user is the user name. If a node's certificate has no
+    /// common name, its first subject alternative name is used.
     public let name: String
-    /// Whether a node authority issued the certificate, and it has one of ``TLSFiles/peerNames`` or, if there
-    /// are none, the organizational unit ``nodeUnit``. Otherwise a client authority issued it.
+    /// Whether the certificate identifies a node. A node's certificate is issued by a node CA and has one of
+    /// ``TLSFiles/peerNames`` or, if none are configured, the organizational unit ``nodeUnit``. If false, a
+    /// client CA issued the certificate.
     public let isNode: Bool
 
     /// The organizational unit of nodes.

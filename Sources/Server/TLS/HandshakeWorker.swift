@@ -39,7 +39,7 @@ public final class HandshakeWorker: Sendable {
         throws(SystemError)
     {
         inbox = try Mailbox(capacity: Self.maxQueued)
-        // Large enough for all handshakes in progress, even if the owner is slow to drain it.
+        // The mailbox is large enough for all handshakes in progress, even if the owner is slow to drain it.
         finished = try Mailbox(capacity: 8 * Self.maxQueued)
         isStopping = Flag()
         let loop = try HandshakeLoop(secrets, inbox, finished, isStopping, hasWithdrawals, FailureLog(log))
@@ -60,8 +60,8 @@ public final class HandshakeWorker: Sendable {
         return true
     }
 
-    /// Returns whether certificates of open connections have become invalid since the last call. That also
-    /// signals the ``finished`` mailbox.
+    /// Returns whether the certificate of any open connection has become invalid since the last call. The
+    /// ``finished`` mailbox is signalled when a certificate becomes invalid.
     public func takeWithdrawals() -> Bool {
         hasWithdrawals.value.exchange(false, ordering: .acquiringAndReleasing)
     }
@@ -98,7 +98,8 @@ private final class Flag: Sendable {
 private final class ActiveHandshake {
     let request: HandshakeRequest
     let socket: Descriptor
-    /// Read at the start, because a connection that was reset has no address.
+    /// The client's address. It is read when the handshake starts, because a connection that was reset has no
+    /// address.
     let host: String
     var session: TLSSession?
 
@@ -113,7 +114,7 @@ private final class ActiveHandshake {
 
 private struct HandshakeLoop: ~Copyable {
     private static let wakeupToken = UInt64.max
-    /// The number of handshakes started before those in progress are served again.
+    /// The maximum number of new handshakes to start before returning to the handshakes in progress.
     private static let startBatchSize = 8
 
     /// More handshake steps per second than this count as a flood.
@@ -260,8 +261,8 @@ private struct HandshakeLoop: ~Copyable {
         _ token: UInt64, _ certificate: ClientCertificate?, _ sessionBox: SessionBox? = nil
     ) {
         guard let handshake = inProgress.removeValue(forKey: token) else { return }
-        // Remove it before closing. The owner's descriptor keeps the socket open, and with it the epoll
-        // registration.
+        // Remove the socket from the poller before closing this duplicate descriptor. Closing alone would
+        // leave the epoll registration, because the owner's descriptor keeps the socket open.
         poller.remove(handshake.socket)
         report(handshake.request, certificate, sessionBox)
     }

@@ -17,21 +17,23 @@ struct OpenCertificates {
     }
 
     private struct Entry {
-        /// Nil once its last connection has closed.
+        /// The verified chain, or nil once the last connection that uses it has closed.
         weak var chain: AcceptedChain?
         var expiry: WallTime
         var policy: TrustPolicy
     }
 
     private static let interval = Instant.TimeAmount.milliseconds(500)
-    /// Limits how long new handshakes wait after a reload.
+    /// The maximum number of chains verified per check. This limits how long new handshakes wait after a
+    /// reload.
     private static let batchSize = 64
 
     private var entries: [Key: Entry] = [:]
     /// When ``check(against:at:)`` is due.
     private(set) var deadline = Instant.never
 
-    /// Records a completed handshake. The connection has to keep the result.
+    /// Records a completed handshake. The connection must retain the returned chain, because this table holds
+    /// it weakly.
     mutating func add(
         _ certificates: [Certificate], _ verdict: TrustPolicy.Verdict, by policy: TrustPolicy, at now: Instant
     ) -> AcceptedChain {
@@ -54,16 +56,22 @@ struct OpenCertificates {
             do throws(VerificationError) {
                 let verdict = try policy.verifyClient(key.certificates)
                 if key.certificates.isEmpty, policy.requestsCertificates {
-                    reasons.append("clients that were not asked for a certificate: there is a CRL now")
+                    reasons.append(
+                        """
+                        clients that were not asked for a certificate: a CRL is now configured, so \
+                        certificates must be checked
+                        """
+                    )
                 } else if verdict.identity != key.identity {
                     let name = key.certificates[0].displayName
-                    reasons.append("a client certificate: its role has changed (\(name))")
+                    reasons.append(
+                        "a client whose certificate (\(name)) no longer identifies the same node or user")
                 } else {
                     entries[key] = Entry(chain: chain, expiry: verdict.expiry, policy: policy)
                     continue
                 }
             } catch {
-                reasons.append("a client certificate: \(error)")
+                reasons.append("a client whose certificate is no longer accepted: \(error)")
             }
             chain.isWithdrawn.store(true, ordering: .releasing)
         }

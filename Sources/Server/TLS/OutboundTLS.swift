@@ -3,8 +3,9 @@ import Platform
 import Primitives
 import Synchronization
 
-/// The client side of TLS for libcurl's connections. It presents a certificate, and verifies servers by the
-/// same rules as clients. libcurl still checks the host name.
+/// The client side of TLS for libcurl's connections. It presents a certificate, and verifies server
+/// certificates by the rules that the node applies to client certificates. libcurl still checks the host
+/// name.
 public final class OutboundTLS: Sendable {
     private enum Source {
         case node(TLSCredentials)
@@ -46,7 +47,7 @@ public final class OutboundTLS: Sendable {
         var expiry = WallTime(milliseconds: 0)
     }
 
-    /// The slot of an `SSL` that holds its ``Verified``.
+    /// The OpenSSL ex_data index under which each `SSL` stores its ``Verified``.
     private static let slot = CRYPTO_get_ex_new_index(CRYPTO_EX_INDEX_SSL, 0, nil, nil, nil) {
         _, data, _, _, _, _ in
         if let data { Unmanaged<AnyObject>.fromOpaque(data).release() }
@@ -54,7 +55,8 @@ public final class OutboundTLS: Sendable {
 
     /// Whether authorities are configured. If not, libcurl verifies servers against the system's.
     public let hasAuthorities: Bool
-    /// Whether it presents a certificate. If not, that is left to libcurl, which can ask for a passphrase.
+    /// Whether this object presents the client certificate. If not, libcurl loads the certificate itself, and
+    /// can prompt for a passphrase.
     public let hasIdentity: Bool
     private let source: Mutex<Source>
 
@@ -76,15 +78,17 @@ public final class OutboundTLS: Sendable {
         source = Mutex(.files(files))
     }
 
-    /// Prepares the `SSL_CTX` of a new connection, which must not resume a session or outlive this object
-    /// while it connects. Returns the reason if that fails.
+    /// Prepares the `SSL_CTX` of a new connection, and returns the reason if that fails. The connection must
+    /// not resume a TLS session, and this object must stay alive until the handshake ends.
     public func configure(_ context: UnsafeMutableRawPointer) -> String? {
         let (context, current) = (OpaquePointer(context), current(isConnecting: true))
         if let identity = current.identity, !identity.install(in: context) {
             return TLSError("cannot use the client certificate").description
         }
         guard hasAuthorities else { return nil }
-        guard let store = current.store else { return current.failure ?? "there are no authorities" }
+        guard let store = current.store else {
+            return current.failure ?? "no trusted certificate authorities are loaded"
+        }
         store.completeChains(in: context)
         SSL_CTX_set_cert_verify_callback(
             context,

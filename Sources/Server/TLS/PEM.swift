@@ -17,11 +17,11 @@ struct PEM {
                 .contains(UInt8(ascii: "#"))
             rest = rest[begin.upperBound...]
             if isComment { continue }
-            guard let dashes = rest.firstRange(of: "-----".utf8) else { throw error("it is truncated") }
+            guard let dashes = rest.firstRange(of: "-----".utf8) else { throw error("the file is truncated") }
             let label = String(decoding: rest[..<dashes.lowerBound].prefix(40), as: UTF8.self)
             rest = rest[dashes.upperBound...]
             guard let end = rest.firstRange(of: "-----END \(label)-----".utf8) else {
-                throw error("block \(blocks.count + 1) is truncated")
+                throw error("PEM block \(blocks.count + 1) is truncated")
             }
             let body = rest[..<end.lowerBound]
             rest = rest[end.upperBound...]
@@ -30,7 +30,7 @@ struct PEM {
             } else if let der = Self.decodeBase64(body.filter { $0 > 32 }) {
                 blocks.append((label, der))
             } else {
-                throw error("block \(blocks.count + 1) is not base64")
+                throw error("PEM block \(blocks.count + 1) is not base64")
             }
         }
         guard !blocks.isEmpty else {
@@ -54,7 +54,7 @@ struct PEM {
     /// Returns the first private key, which may be in PKCS #1, PKCS #8 or SEC 1 format.
     func privateKey() throws(TLSError) -> PrivateKey {
         guard !blocks.contains(where: { $0.label == "ENCRYPTED PRIVATE KEY" }) else {
-            throw error("it needs a passphrase; remove that with `openssl pkey`")
+            throw error("the key needs a passphrase; remove the passphrase with `openssl pkey`")
         }
         let keys = try decode(
             { $0.hasSuffix("PRIVATE KEY") }, { d2i_AutoPrivateKey(nil, $0, $1) }, PrivateKey.init(owning:))
@@ -74,7 +74,7 @@ struct PEM {
                 var cursor = der.baseAddress
                 return parse(&cursor, der.count)
             }
-            guard let pointer else { throw error("block \(index + 1) is damaged") }
+            guard let pointer else { throw error("PEM block \(index + 1) is damaged") }
             objects.append(wrap(pointer))
         }
         return objects

@@ -4,12 +4,14 @@ import Platform
 /// The socket behind OpenSSL's BIO, with a read-ahead buffer.
 struct RecordSocket {
     var socket: Int32 = -1
-    /// The number of reads, counted until OpenSSL keeps its buffers for the connection.
+    /// The number of reads on this connection. Counting stops once the connection is busy enough to keep its
+    /// OpenSSL buffers allocated.
     var reads = 0
     var keepsBuffers = false
-    /// Set during the handshake.
+    /// The state of the client certificate's verification. Set only during the handshake.
     var verification: TLSSession.Verification?
-    /// Set after the handshake, unless the client was asked for a certificate and sent none.
+    /// The client's accepted certificate chain. Set after the handshake, unless the client was asked for a
+    /// certificate and sent none.
     var accepted: AcceptedChain?
     /// The bytes that were read from the socket before OpenSSL requested them.
     private var readAhead: [UInt8] = []
@@ -40,7 +42,7 @@ extension RecordSocket {
         return bio
     }
 
-    // It is never modified after creation, and never freed.
+    // The BIO method table is never modified after creation, and never freed.
     nonisolated(unsafe) private static let method: OpaquePointer? = {
         guard let method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "records") else {
             return nil

@@ -57,7 +57,7 @@ public final class TLSCredentials: Sendable {
     }
 
     let files: TLSFiles
-    /// Locked during file I/O, so only ``refresh(force:)`` may use it.
+    /// The PEM files. This lock is held during file I/O, so only ``refresh(force:)`` may take it.
     private let sources: Mutex<Sources>
     private let state: Mutex<(context: TLSContext, failure: String?)>
     private let membership = Mutex<(host: String?, hasPeers: Bool)>((nil, false))
@@ -115,7 +115,8 @@ public final class TLSCredentials: Sendable {
     /// independently, so that a bad certificate does not delay a revocation.
     public func refresh(force: Bool = false) -> Reload {
         sources.withLock { sources in
-            // A rejected certificate may have become valid meanwhile.
+            // After a failed reload, retry even if the files are unchanged, because the rejected certificate
+            // may have become valid meanwhile.
             guard force || reloadFailure != nil || sources.hasChanged else { return Reload() }
             let old = context
             var (identity, policy, failures) = (old.identity, old.policy, [String]())
@@ -172,11 +173,14 @@ public final class TLSCredentials: Sendable {
                 return problem.kind == .outOfDate
                     || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
             }
-            // A CRL is always accepted. Dropping the node's own authority would cut it off from its peers.
+            // Only the authorities changed. Accept a CRL even if it revokes this node's certificate. Reject
+            // other new problems if there are peers: dropping the node's own authority would cut the node off
+            // from them.
             return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
         }
         if let added { throw TLSError(line: added.description) }
-        // The URL may be an unused guess, so it counts only if the current certificate covers it.
+        // The node's URL may be a guessed default that no peer uses. Require the new certificate to cover its
+        // host only if the current certificate does.
         if let host, !existing.contains(.outOfDate), old.identity.leaf.isValid(forHost: host),
             !identity.leaf.isValid(forHost: host)
         {
@@ -220,7 +224,8 @@ final class TLSContext: @unchecked Sendable {
             throw TLSError("cannot use the certificate \(files.certificate)")
         }
         guard policy.requestsCertificates else { return }
-        // A resumed session would skip the verification, and its ticket holds no intermediates.
+        // Disable session resumption. A resumed session would skip certificate verification, and a session
+        // ticket holds no intermediate certificates.
         parley_tls_disable_resumption(pointer)
         let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
         for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }

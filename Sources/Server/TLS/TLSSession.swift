@@ -26,7 +26,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         self.records = records
     }
 
-    /// The number of sessions that keep their buffers.
+    /// The number of sessions that keep their OpenSSL buffers allocated between records.
     fileprivate static let sessionsKeepingBuffers = Atomic<Int>(0)
 
     deinit {
@@ -52,7 +52,7 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         case done
         case wantsRead
         case wantsWrite
-        /// The reason is nil if the client simply disconnected.
+        /// The handshake failed for the given reason, which is nil if the client simply disconnected.
         case failed(String?)
     }
 
@@ -139,8 +139,8 @@ extension TLSSession.Reference {
         records.pointee.fetch(through: .init(rebasing: buffer[..<2_048]))
     }
 
-    /// Allocating buffers for each record is expensive, so up to 256 busy connections keep theirs, at 33 KiB
-    /// each.
+    /// Counts a read. Allocating OpenSSL's buffers for each record is expensive, so up to 256 busy
+    /// connections keep their buffers allocated, at 33 KiB per connection.
     private func recordRead() {
         records.pointee.reads += 1
         guard records.pointee.reads % 256 == 0,
@@ -153,7 +153,8 @@ extension TLSSession.Reference {
         parley_tls_keep_buffers(pointer)
     }
 
-    /// Whether the client's certificate has expired, was revoked or has lost its authority.
+    /// Whether the client's certificate has expired, was revoked, or was issued by an authority that is no
+    /// longer trusted.
     public var isWithdrawn: Bool { records.pointee.accepted?.isWithdrawn.load(ordering: .acquiring) == true }
 
     /// Whether the client has sent close_notify.

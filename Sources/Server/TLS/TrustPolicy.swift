@@ -1,27 +1,30 @@
 import COpenSSL
 import Primitives
 
-/// Decides whether a certificate is valid, and whether it is a node's or a user's. A reload replaces it.
+/// Decides whether a certificate is valid, and whether it identifies a node or a user. Reloading the TLS
+/// files creates a new policy.
 final class TrustPolicy: Sendable {
     /// An accepted client certificate.
     struct Verdict {
         /// Nil if the certificate identifies neither a node nor a user. The client is then treated as if it
         /// had sent none.
         var identity: ClientCertificate?
-        /// When it has to be verified again.
+        /// When the certificate has to be verified again.
         var expiry = WallTime(milliseconds: .max)
     }
 
     /// The content of `--tls-ca` and of `--tls-client-ca`.
     let nodeBundle, clientBundle: AuthorityBundle?
-    /// If nil, servers are verified against the system's authorities, and clients against none.
+    /// The trust store for node certificates. If nil, server certificates are verified against the system's
+    /// authorities, and no client certificate is accepted as a node's.
     let nodes: TrustStore?
     private let clients: TrustStore?
     private let peerNames: [String]
 
     init(nodes: AuthorityBundle?, clients: AuthorityBundle?, peerNames: [String] = []) throws(TLSError) {
         (nodeBundle, clientBundle, self.peerNames) = (nodes, clients, peerNames)
-        // A CRL in either file applies to both stores.
+        // A CRL in either the `--tls-ca` or the `--tls-client-ca` file applies to both node and client
+        // certificates.
         let lists = (nodes?.revocationLists ?? []) + (clients?.revocationLists ?? [])
         func store(_ bundle: AuthorityBundle?) throws(TLSError) -> TrustStore? {
             guard let bundle else { return nil }
@@ -37,7 +40,8 @@ final class TrustPolicy: Sendable {
     /// Whether clients are asked for a certificate, even if only to reject revoked nodes.
     var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
 
-    /// Whether a later CRL of the same authority, in either file, replaces this one.
+    /// Whether a later CRL of the same authority, in the `--tls-ca` or `--tls-client-ca` file, replaces this
+    /// one.
     func isSuperseded(_ list: RevocationList) -> Bool {
         let signers = namedIssuers(of: list).filter(list.isSigned)
         return allBundles.flatMap(\.revocationLists).contains {
@@ -96,7 +100,8 @@ final class TrustPolicy: Sendable {
         }
     }
 
-    /// `*.` in the pattern matches one label. A wildcard in the certificate has no special meaning.
+    /// Returns whether a certificate name matches a pattern. `*.` in the pattern matches one DNS label. A
+    /// wildcard in the certificate has no special meaning.
     private static func matches(_ name: String, _ pattern: String) -> Bool {
         guard pattern.hasPrefix("*.") else { return name.utf8.elementsEqual(pattern.utf8) }
         let suffix = name.utf8.drop { $0 != UInt8(ascii: ".") && $0 != UInt8(ascii: "/") }
@@ -107,7 +112,8 @@ final class TrustPolicy: Sendable {
         leaf.subject(NID_organizationalUnitName).contains(ClientCertificate.nodeUnit)
     }
 
-    /// Without client authorities, rejects revoked or expired node certificates and ignores all others.
+    /// Verifies a client's chain when no client CA is configured. Rejects a node certificate that is revoked
+    /// or expired, and ignores certificates from unknown issuers.
     private func rejectIfWithdrawn(_ chain: [Certificate]) throws(VerificationError) -> Verdict {
         switch verify(chain, by: nodes, for: .any) {
         case .success(let expiry): return Verdict(expiry: expiry)

@@ -72,7 +72,9 @@ final class TrustStore: @unchecked Sendable {
         do throws(VerificationError) {
             path = try buildPath(chain, purpose, allowsPartial: false)
         } catch {
-            // An intermediate in the file is an anchor only without its root, which may have revoked it.
+            // Use an intermediate CA from the file as a trust anchor only if its root CA is not in the file.
+            // If the root is present, the full chain must be checked, because the root may have revoked the
+            // intermediate.
             guard error.isUnknownIssuer else { throw error }
             path = try buildPath(chain, purpose, allowsPartial: true)
         }
@@ -89,7 +91,8 @@ final class TrustStore: @unchecked Sendable {
     /// Makes an `SSL_CTX` complete its certificate chain with intermediates from this store.
     func completeChains(in context: OpaquePointer) { parley_tls_complete_chains(context, store) }
 
-    /// Only the issuer's newest CRL counts, so that a hold can be lifted.
+    /// Returns whether a certificate is revoked. Only the issuer's newest CRL counts, so that a temporary
+    /// revocation (certificateHold) can be lifted.
     private func isRevoked(_ certificate: Certificate, by issuer: Certificate?) -> Bool {
         func isAuthentic(_ list: RevocationList) -> Bool { issuer.map(list.isSigned) ?? true }
         return revocationLists.contains { list in

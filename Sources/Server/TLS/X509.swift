@@ -58,7 +58,7 @@ final class Certificate: @unchecked Sendable, Hashable {
         return String(decoding: name.utf8.prefix(128).filter { (33..<127).contains($0) }, as: UTF8.self)
     }
 
-    /// Whether a client would accept it for this DNS name or IP address.
+    /// Whether a client would accept this certificate for the given DNS name or IP address.
     func isValid(forHost host: String) -> Bool {
         defer { ERR_clear_error() }
         let asAddress = X509_check_ip_asc(pointer, host, 0)
@@ -126,7 +126,7 @@ final class RevocationList: @unchecked Sendable, Equatable {
     var nextUpdate: WallTime? { wallTime(X509_CRL_get0_nextUpdate(pointer)) }
     var issuerName: String { format(X509_CRL_get_issuer(pointer)) }
 
-    /// Whether it has an entry for the certificate.
+    /// Whether this CRL has an entry for the certificate.
     func lists(_ certificate: Certificate) -> Bool {
         var entry: OpaquePointer?
         return X509_CRL_get0_by_cert(pointer, &entry, certificate.pointer) == 1
@@ -136,13 +136,15 @@ final class RevocationList: @unchecked Sendable, Equatable {
         X509_NAME_cmp(X509_CRL_get_issuer(pointer), X509_get_subject_name(authority.pointer)) == 0
     }
 
-    /// The signature distinguishes authorities with the same name.
+    /// Whether the authority signed this CRL. The signature distinguishes authorities that have the same
+    /// name.
     func isSigned(by authority: Certificate) -> Bool {
         defer { ERR_clear_error() }
         return X509_CRL_verify(pointer, X509_get0_pubkey(authority.pointer)) == 1
     }
 
-    /// Whether it is a later, full CRL with the same issuer and scope. The caller checks the signatures.
+    /// Whether this CRL is a full CRL that is later than `other` and has the same issuer and scope. The
+    /// caller checks the signatures.
     func supersedes(_ other: RevocationList) -> Bool {
         let keys = [self, other].compactMap { $0.extensionValue(NID_authority_key_identifier) }
         guard X509_CRL_cmp(pointer, other.pointer) == 0, keys.first == keys.last,
@@ -169,7 +171,7 @@ final class RevocationList: @unchecked Sendable, Equatable {
 
 /// A certificate with its intermediates and its private key.
 struct Identity: Sendable, Equatable {
-    /// Leaf first.
+    /// The certificate chain, with the leaf certificate first.
     let chain: [Certificate]
     private let key: PrivateKey
 
@@ -191,7 +193,8 @@ struct Identity: Sendable, Equatable {
     /// Installs the identity in an `SSL_CTX`. Returns false on failure, for example if the key is too weak.
     func install(in context: OpaquePointer) -> Bool {
         Certificate.withStack(of: chain.dropFirst()) {
-            // An empty chain would stop OpenSSL from completing it.
+            // Pass nil if there are no intermediates. An empty list would stop OpenSSL from completing the
+            // chain itself.
             SSL_CTX_use_cert_and_key(context, leaf.pointer, key.pointer, chain.count > 1 ? $0 : nil, 1) == 1
         }
     }

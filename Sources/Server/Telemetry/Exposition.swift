@@ -136,8 +136,8 @@ private struct ExpositionText {
     }
 }
 
-/// Formats a sample value. Whole numbers have no fraction, and non-finite values use the spelling of both
-/// formats.
+/// Formats a sample value. Whole numbers have no fraction, and non-finite values are written as `NaN`, `+Inf`
+/// or `-Inf`.
 private func number(_ value: Double) -> String {
     if value.isNaN { return "NaN" }
     if value.isInfinite { return value > 0 ? "+Inf" : "-Inf" }

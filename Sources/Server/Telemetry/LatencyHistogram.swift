@@ -39,7 +39,8 @@ public struct LatencyHistogram: Sendable, Equatable {
     /// if the histogram is empty.
     public func quantile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
-        // Subtract an epsilon, so that floating-point error does not turn 0.07 of 100 into rank 8.
+        // Reduce the product slightly before rounding up. Otherwise floating-point error would give rank 8
+        // instead of 7 for the 0.07 quantile of 100 values.
         let rank = Swift.max(1, UInt64((fraction * Double(count) * (1 - 1e-12)).rounded(.up)))
         var seen: UInt64 = 0
         for index in buckets.indices where buckets[index] > 0 {

@@ -35,7 +35,7 @@ public final class LogSink: Sendable {
 
     deinit { _ = queue.lines.post(nil) }
 
-    /// The number of lines dropped since the last accepted one.
+    /// The number of log lines dropped since a line was last queued successfully.
     public var dropped: Int { queue.lost.load(ordering: .relaxed) }
 
     /// Queues the line with a line feed, or drops it if the queue is full.

@@ -91,7 +91,7 @@ public struct Metrics: Sendable {
         if case .histogram(let bounds) = kind {
             precondition(
                 zip(bounds, bounds.dropFirst()).allSatisfy { $0 < $1 } && bounds.allSatisfy(\.isFinite),
-                "bounds must be finite and ascend: \(name)")
+                "histogram bucket bounds must be finite and ascending: \(name)")
             precondition(!labels.contains("le"), "the label le is reserved for histogram buckets: \(name)")
             record.firstBound = allBounds.count
             allBounds.append(contentsOf: bounds)
@@ -103,21 +103,23 @@ public struct Metrics: Sendable {
     /// Returns the counter of `family` with these label values, creating it if necessary.
     public mutating func counter(in family: Family, _ labels: [String] = []) -> Counter {
         precondition(
-            families[family.index].kind == .counter, "\(families[family.index].name) holds no counters")
+            families[family.index].kind == .counter,
+            "the metric \(families[family.index].name) is not a counter")
         return Counter(slot: series(in: family, labels).slot)
     }
 
     /// Returns the gauge of `family` with these label values, creating it if necessary.
     public mutating func gauge(in family: Family, _ labels: [String] = []) -> Gauge {
         let kind = families[family.index].kind
-        precondition(kind == .gauge || kind == .total, "\(families[family.index].name) holds no gauges")
+        precondition(
+            kind == .gauge || kind == .total, "the metric \(families[family.index].name) is not a gauge")
         return Gauge(slot: series(in: family, labels).slot)
     }
 
     /// Returns the histogram of `family` with these label values, creating it if necessary.
     public mutating func histogram(in family: Family, _ labels: [String] = []) -> Histogram {
         guard case .histogram(let bounds) = families[family.index].kind else {
-            preconditionFailure("\(families[family.index].name) holds no histograms")
+            preconditionFailure("the metric \(families[family.index].name) is not a histogram")
         }
         let series = series(in: family, labels)
         return Histogram(slot: series.slot, firstBucket: series.firstBucket, bounds: bounds.count)
@@ -188,7 +190,11 @@ public struct Metrics: Sendable {
         let record = families[family.index]
         precondition(
             labels.count == record.labelNames.count,
-            "\(record.name) has \(record.labelNames.count) labels, not \(labels.count)")
+            """
+            the metric \(record.name) has \(record.labelNames.count) labels, but \(labels.count) values were \
+            given
+            """
+        )
         if let index = record.indexByLabels[labels] { return record.series[index] }
         var labels = labels
         if record.series.count >= Metrics.seriesLimit - 1 && !labels.isEmpty {

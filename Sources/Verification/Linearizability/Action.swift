@@ -5,13 +5,13 @@ extension HistoryOperation {
     public enum Action: Sendable, Equatable {
         /// Reads a key.
         case get([UInt8], Consistency = .linearizable)
-        /// Reads all keys of a selection.
+        /// Reads all keys in a prefix or range.
         case list(KeySelection, Consistency = .linearizable)
         /// Writes a value.
         case put([UInt8], value: [UInt8], if: Condition? = nil)
-        /// Deletes a key. An absent key is no error unless `mustExist`; nothing changes then.
+        /// Deletes a key. Deleting an absent key changes nothing, and is rejected only if `mustExist` is set.
         case delete([UInt8], if: Condition? = nil, mustExist: Bool = false)
-        /// Deletes all keys of a selection at one revision.
+        /// Deletes all keys in a prefix or range at one revision.
         case deleteRange(KeySelection)
         /// Adds to a value stored as decimal text. An absent key counts as 0.
         case increment([UInt8], by: Int64)

@@ -7,11 +7,12 @@ public enum SearchScope: Sendable {
     case whole
 }
 
-/// The default number of search steps per key, which takes a few seconds.
+/// The default limit on search steps per key. A search of this length takes a few seconds.
 public let defaultSearchBudget = 3_000_000
 
-/// The default budget for shrinking a counterexample, in operations summed over all candidate histories. It
-/// takes a few seconds. If it runs out, the counterexample is valid but may not be minimal.
+/// The default budget for shrinking a counterexample, counted in operations summed over all candidate
+/// histories. Using the whole budget takes a few seconds. If the budget runs out, the counterexample is valid
+/// but may not be minimal.
 public let defaultShortening = 1_000_000
 
 /// Replays a history in revision order, in O(n log n) time.
@@ -62,7 +63,8 @@ public func checkHistory(
         }
     var verdicts = CombinedVerdict(revisions: revisions, search: search, agreement: agreement)
     guard case .undecided(.noRevisions) = revisions, !search.isViolation else { return verdicts }
-    // Without revisions or stale and historical reads, a search over all keys is conclusive.
+    // If no operation involves revisions and no read is stale or historical, a search over all keys gives the
+    // final verdict.
     let isPlain = history.operations.allSatisfy { operation in
         if case .transaction = operation.action { return false }
         return !operation.mentionsRevisions

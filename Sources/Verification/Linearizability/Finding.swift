@@ -16,9 +16,10 @@ struct Finding {
     var keys: [[UInt8]]?
     /// The id of the offending operation.
     var culprit: Int?
-    /// The ids of the operations that prove the violation. Empty if they have yet to be found.
+    /// The ids of the operations that prove the violation. Empty if those operations have not been identified
+    /// yet.
     var proof: [Int] = []
-    /// A one-sentence explanation. Empty if it has yet to be found.
+    /// A one-sentence explanation of the violation. Empty if no explanation has been computed yet.
     var reason = ""
     /// Whether the violation appears only when keys are checked together.
     var scope = SearchScope.keys
@@ -36,7 +37,7 @@ func malformedResponse(in history: History) -> Finding? {
             return malformed(operation, reason)
         }
         if operation.reportedRevisions.contains(where: { $0.rawValue >= revisionLimit }) {
-            return malformed(operation, "it reports a revision of 2^53 or above")
+            return malformed(operation, "the response reports a revision of 2^53 or above")
         }
         guard case .deleteRange(let selection) = operation.action,
             case .ok(.deleted(let count, _), _) = operation.outcome, count > 0
@@ -44,7 +45,13 @@ func malformedResponse(in history: History) -> Finding? {
         var keys: Set<[UInt8]> = []
         for other in history.operations { keys.formUnion(other.namedKeys.filter(selection.contains)) }
         if count > keys.count {
-            return malformed(operation, "\(count) keys were deleted, of which only \(keys.count) are known")
+            return malformed(
+                operation,
+                """
+                the response reports \(count) deleted keys, but the history names only \(keys.count) keys in \
+                that range
+                """
+            )
         }
     }
     return nil
@@ -65,7 +72,7 @@ extension HistoryOperation {
         }
     }
 
-    /// All revisions in the response. The store had reached each of them when it responded.
+    /// All revisions in the response. The store had reached each of these revisions by the time it responded.
     var reportedRevisions: [Revision] {
         guard case .ok(let response, let revision) = outcome else { return [] }
         return (revision.map { [$0] } ?? []) + response.reportedRevisions

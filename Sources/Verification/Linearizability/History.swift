@@ -6,7 +6,8 @@ public import Primitives
 public struct History: Sendable, Equatable {
     /// The operations in invocation order. Their ids are unique.
     public private(set) var operations: [HistoryOperation]
-    /// Whether only these clients changed the store, so that every revision belongs to one of their writes.
+    /// Whether the recorded clients were the store's only writers, so that every revision belongs to a
+    /// recorded write.
     public var isExclusive: Bool
     /// The store's revision before the first operation.
     public var startRevision: Revision
@@ -39,7 +40,8 @@ public struct HistoryOperation: Sendable, Equatable {
     public var action: Action
     /// When the request was sent, in nanoseconds from an origin that all operations share.
     public var invoked: Int64
-    /// When the response arrived. For an unknown outcome, when the client gave up, or nil if it never did.
+    /// When the response arrived. If the outcome is unknown, this is when the client gave up waiting, or nil
+    /// if the client never gave up.
     public var returned: Int64?
     /// The operation's outcome.
     public var outcome: Outcome

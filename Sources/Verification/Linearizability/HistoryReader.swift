@@ -42,8 +42,8 @@ extension History {
             if let last = returns[operation.client], last > operation.invoked {
                 throw line.error("client \(operation.client) had not returned from its last operation")
             }
-            // A client continues after an unknown outcome, so only a recorded return shows when it was idle
-            // again.
+            // A client keeps sending after an operation with an unknown outcome, so check for overlap only
+            // against recorded return times.
             if let returned = operation.returned { returns[operation.client] = returned }
             operations.append(operation)
         }

@@ -1,8 +1,8 @@
-/// Records a history as it happens.
+/// Records client operations and their responses as they happen.
 ///
 /// Timestamps are made strictly increasing, by adding nanoseconds if necessary, so the history preserves the
-/// order of the calls. Threads share one recorder under a lock. They must record an invocation before sending
-/// the request and a return after receiving the response.
+/// order of the calls. Threads share one recorder under a lock. Each thread must record an invocation before
+/// sending the request and a return after receiving the response.
 public struct HistoryRecorder: Sendable {
     /// The number of operations so far.
     public var count: Int { operations.count }

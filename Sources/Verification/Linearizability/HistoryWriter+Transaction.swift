@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-// The format is described in Format.md.
+// Encodes transactions for history files. The format is described in Format.md.
 
 extension HistoryOperation.Transaction {
     func encode(into writer: inout JSONWriter) {

@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-// The format is described in Format.md.
+// Writes history files. The format is described in Format.md.
 
 extension History {
     /// Encodes the history as JSON lines.

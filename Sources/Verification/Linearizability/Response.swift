@@ -125,7 +125,7 @@ extension HistoryOperation {
     var malformedReason: String? {
         guard case .ok(let response, let seen) = outcome else { return nil }
         if case .at(let revision) = action.consistency, let seen, seen != revision {
-            return "it reflects revision \(seen) although revision \(revision) was requested"
+            return "the response reflects revision \(seen), but revision \(revision) was requested"
         }
         switch (action, response) {
         case (.get, .absent), (.get, .found), (.put, .written), (.increment, .incremented): return nil
@@ -133,29 +133,36 @@ extension HistoryOperation {
             (.increment, .rejected(let rejection)):
             return rejection.isTransactionOnly ? "the response type does not match the request" : nil
         case (.delete, .deleted(let count, _)):
-            return (0...1).contains(count) ? nil : "it reports that \(count) keys were deleted"
-        case (.deleteRange, .deleted(let count, _)): return count >= 0 ? nil : "the count is negative"
+            return (0...1).contains(count)
+                ? nil : "the response to a single-key delete reports \(count) deleted keys"
+        case (.deleteRange, .deleted(let count, _)):
+            return count >= 0 ? nil : "the response reports a negative number of deleted keys"
         case (.list(let selection, _), .items(let items)):
             return HistoryOperation.malformedReason(of: items, in: selection)
         case (.transaction(let transaction, _), .transaction(let response, let revision)):
             return malformedReason(of: response, revision, transaction)
         case (.transaction(let transaction, _), .rejected(.conditions(let failed))):
-            if transaction.otherwise != nil { return "it was rejected although it has an else branch" }
+            if transaction.otherwise != nil {
+                return "the transaction was rejected for a failed condition although it has an else branch"
+            }
             let indices = transaction.conditions.indices
             return indices.isEmpty || failed.contains { !indices.contains($0.index) }
-                ? "it reports a failed condition that does not exist" : nil
+                ? "the response reports a failed condition that the transaction does not have" : nil
         case (.transaction, .rejected(.step)): return nil
         case (.batch(let puts, let createOnly), .batch(let results)):
-            if puts.count != results.count { return "it has \(results.count) results for \(puts.count) puts" }
+            if puts.count != results.count {
+                return "the batch response has \(results.count) results for \(puts.count) puts"
+            }
             if !createOnly, results.contains(.exists) {
-                return "it skipped an existing key although it is not create-only"
+                return "the batch skipped an existing key although it is not create-only"
             }
             if createOnly, let key = keyCreatedTwice(puts, results) {
-                return "it created \(readable(key)) twice"
+                return "the create-only batch created key \(readable(key)) twice"
             }
             var revisions: [Revision] = []
             for case .written(let revision?) in results { revisions.append(revision) }
-            return revisions.allSatisfy { $0 == revisions[0] } ? nil : "one batch has two revisions"
+            return revisions.allSatisfy { $0 == revisions[0] }
+                ? nil : "the puts of one batch request report different revisions"
         default: return "the response type does not match the request"
         }
     }
@@ -174,11 +181,11 @@ extension HistoryOperation {
         if let reason = transaction.malformedReason(of: response) { return reason }
         let reported = response.writtenRevisions
         if revision != nil, !response.hasChanged {
-            return "it created a revision although it changed nothing"
+            return "the transaction created a revision although it changed nothing"
         }
         if action.isDry { return reported.isEmpty ? nil : "a dry run reports a new revision" }
         if reported.contains(where: { $0 != revision ?? reported[0] }) {
-            return "one transaction has two revisions"
+            return "the writes of one transaction report different revisions"
         }
         return nil
     }
@@ -186,11 +193,14 @@ extension HistoryOperation {
     /// Returns the reason that `items` is not a valid listing of `selection`, or nil if it is.
     static func malformedReason(of items: [Item], in selection: KeySelection) -> String? {
         if let unexpected = items.first(where: { !selection.contains($0.key) }) {
-            return "it lists \(readable(unexpected.key)), which was not requested"
+            return "the response lists key \(readable(unexpected.key)), which is outside the requested range"
         }
         for (item, next) in zip(items, items.dropFirst())
         where !item.key.lexicographicallyPrecedes(next.key) {
-            return "it lists \(readable(next.key)) after \(readable(item.key))"
+            return
+                """
+                the response lists keys out of order: \(readable(next.key)) comes after \(readable(item.key))
+                """
         }
         return nil
     }

@@ -185,7 +185,7 @@ extension HistoryOperation {
     public struct FailedCondition: Sendable, Equatable {
         /// The condition's index in its transaction.
         public var index: Int
-        /// The number or the count that was found.
+        /// The actual value that the condition compared: a revision, a version or a key count.
         public var found: UInt64?
         /// The revision of the key's last write, 0 if it was absent.
         public var revision: UInt64?
@@ -214,25 +214,36 @@ extension HistoryOperation.Transaction {
         -> String?
     {
         if let failed = response.failed.first(where: { !conditions.indices.contains($0.index) }) {
-            return "it reports condition \(failed.index), which does not exist"
+            return
+                """
+                the response reports that condition \(failed.index) failed, but the transaction has no such \
+                condition
+                """
         }
-        if response.succeeded, !response.failed.isEmpty { return "it succeeded although a condition failed" }
-        if !response.succeeded, conditions.isEmpty { return "it failed without a condition" }
+        if response.succeeded, !response.failed.isEmpty {
+            return "the transaction reports both success and a failed condition"
+        }
+        if !response.succeeded, conditions.isEmpty {
+            return "the transaction reports that a condition failed, but it has no conditions"
+        }
         if isOutermost, !response.succeeded, otherwise == nil {
-            return "it was applied although a condition failed"
+            return "the transaction was applied although a condition failed and it has no else branch"
         }
         let steps = branch(response.succeeded)
         if steps.count != response.results.count {
-            return "it has \(response.results.count) results for \(steps.count) steps"
+            return "the transaction's response has \(response.results.count) results for \(steps.count) steps"
         }
         for (step, result) in zip(steps, response.results) {
             switch (step, result) {
             case (.put, .written), (.increment, .incremented), (.get, .absent), (.get, .found): continue
             case (.delete, .deleted(let count, _)):
-                if !(0...1).contains(count) { return "it reports that \(count) keys were deleted" }
-            case (.deleteRange, .deleted(let count, _)): if count < 0 { return "the count is negative" }
+                if !(0...1).contains(count) {
+                    return "a single-key delete step reports \(count) deleted keys"
+                }
+            case (.deleteRange, .deleted(let count, _)):
+                if count < 0 { return "a range delete step reports a negative number of deleted keys" }
             case (.list(let selection, let limit), .items(let items)):
-                if items.count > limit { return "it lists more than \(limit) keys" }
+                if items.count > limit { return "a list step returned more than its limit of \(limit) keys" }
                 if let reason = HistoryOperation.malformedReason(of: items, in: selection) { return reason }
             case (.transaction(let nested), .transaction(let response, _)):
                 if let reason = nested.malformedReason(of: response, isOutermost: false) { return reason }

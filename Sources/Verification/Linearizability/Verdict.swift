@@ -86,8 +86,8 @@ public struct CombinedVerdict: Sendable, Equatable {
     /// Whether the two verdicts agree.
     public var agreement: Agreement
 
-    /// The verdict of a check of all keys together. Set only if a write reports no revision, so that the
-    /// replay was undecided, and the search found no violation.
+    /// The verdict of an extra check of all keys together. That check runs only if the search found no
+    /// violation and the replay was undecided because a write reported no revision.
     public internal(set) var remainder: Verdict?
 
     /// The combined verdict. It is a violation if either checker found one, and linearizable if one order of

@@ -8,7 +8,8 @@ struct Laboratory: ParsableCommand {
         commandName: "parley-lab",
         abstract:
             "Verifies Parley with simulation, model checking, linearizability checks and fault drills.",
-        discussion: "Each command is also available through parley, which runs this program.",
+        discussion:
+            "You can also run each command as a subcommand of parley, which starts this program for you.",
         version: parleyVersion,
         subcommands: [
             SimulateCommand.self, ExploreCommand.self, CheckCommand.self, DrillCommand.self,

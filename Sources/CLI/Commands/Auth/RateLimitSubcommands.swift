@@ -30,14 +30,20 @@ struct RateLimitSubcommand: ParsableCommand {
 
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "set", abstract: "Set a user's limits; omitted ones are unlimited.")
+            commandName: "set", abstract: "Set a user's limits. Any limit that is omitted becomes unlimited.")
         @Argument(help: "The user, or * for the default limits.") var user: String
-        @Option(help: ArgumentHelp("Requests per second.", valueName: "number")) var requests: Int?
-        @Option(help: ArgumentHelp("Bytes per second, sent plus received.", valueName: "size"))
+        @Option(help: ArgumentHelp("The maximum number of requests per second.", valueName: "number"))
+        var requests: Int?
+        @Option(
+            help: ArgumentHelp(
+                "The maximum number of bytes per second, sent plus received.", valueName: "size"))
         var bytes: ByteSize?
-        @Option(help: ArgumentHelp("Open connections.", valueName: "number")) var connections: Int?
+        @Option(help: ArgumentHelp("The maximum number of open connections.", valueName: "number"))
+        var connections: Int?
         @Option(help: ArgumentHelp("Streams.", valueName: "number")) var watches: Int?
-        @Option(help: ArgumentHelp("Blocked requests, such as long polls.", valueName: "number"))
+        @Option(
+            help: ArgumentHelp(
+                "The maximum number of blocked requests, such as long polls.", valueName: "number"))
         var waiters: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

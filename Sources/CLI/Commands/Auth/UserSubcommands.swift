@@ -28,7 +28,7 @@ struct UserSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a user.")
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/users", name)), connection)
@@ -38,8 +38,10 @@ struct UserSubcommand: ParsableCommand {
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or update a user; omitted settings are unchanged.")
-        @Argument(help: "The name.") var name: String
-        @Option(name: .customLong("role"), help: ArgumentHelp("A role; may be repeated.", valueName: "name"))
+        @Argument(help: "The user's name.") var name: String
+        @Option(
+            name: .customLong("role"),
+            help: ArgumentHelp("A role to give the user; may be repeated.", valueName: "name"))
         var roles: [String] = []
         @Flag(help: "Remove all roles.") var noRoles = false
         @Flag(help: "Set a new password, from a prompt or standard input.") var password = false
@@ -60,7 +62,7 @@ struct UserSubcommand: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Remove a user and revoke its tokens.")
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The user's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/users", name)), connection)
@@ -94,7 +96,7 @@ struct RoleSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Show a role.")
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/auth/roles", name)), connection)
@@ -104,7 +106,7 @@ struct RoleSubcommand: ParsableCommand {
     struct Change: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create a role, or replace its permissions.")
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The role's name.") var name: String
         @Option(help: ArgumentHelp("Permissions to grant; may be repeated.", valueName: "right,…=resource"))
         var allow: [String] = []
         @Option(help: ArgumentHelp("Permissions to deny, overriding --allow.", valueName: "right,…=resource"))
@@ -136,7 +138,7 @@ struct RoleSubcommand: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Remove a role that is not in use.")
-        @Argument(help: "The name.") var name: String
+        @Argument(help: "The role's name.") var name: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
             try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/roles", name)), connection)
@@ -212,9 +214,10 @@ struct TokenSubcommand: ParsableCommand {
         }
     }
 
-    // The earlier names are subcommands, not `aliases`, so that tools which walk the command tree
-    // (man pages, the compatibility check) still find them. They do not wrap the primary commands,
-    // because nesting `ClientOptions` in another option group doubles the startup time.
+    // The old command names are separate subcommands, not `aliases`, so that tools which walk the command
+    // tree (man pages, the compatibility check) still find them. They repeat the options of `create` and
+    // `revoke` instead of wrapping those commands, because nesting `ClientOptions` in another option group
+    // doubles the startup time.
 
     struct MakeAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")

@@ -39,14 +39,15 @@ struct ClockSubcommand: ParsableCommand {
     }
 
     struct Tick: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Record a local event and show the clocks.")
+        static let configuration = CommandConfiguration(
+            abstract: "Advance the node's logical clocks for a local event, and show the clocks.")
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(ParleyRequest("POST", "/clock/tick"), connection) }
     }
 
     struct Observe: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Merge a message's timestamp into the clocks and show them.")
+            abstract: "Merge a received message's timestamp into the node's clocks, and show the clocks.")
         @Argument(help: "The timestamp: JSON with one or more of lamport, hlc and vector.")
         var stamp: String
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -33,7 +33,7 @@ struct DoctorSubcommand: ParsableCommand {
         guard let worst = problems.first else { return }
         let codes = problems.count == 1 ? "" : ", and \(problems.count - 1) more"
         throw CommandFailure(
-            .failure, "something is wrong: \(Terminal.printable(worst.code.rawBytes))\(codes)")
+            .failure, "the cluster has a problem: \(Terminal.printable(worst.code.rawBytes))\(codes)")
     }
 
     private func show(_ report: Report) {
@@ -48,7 +48,9 @@ struct DoctorSubcommand: ParsableCommand {
             // Names and reasons may come from clients, so escape them.
             for line in lines.compactMap({ $0 }) { Terminal.line(Terminal.printable(line.rawBytes)) }
         }
-        for text in report.unknown { Terminal.line("not known: \(Terminal.printable(text.rawBytes))") }
+        for text in report.unknown {
+            Terminal.line("could not be checked: \(Terminal.printable(text.rawBytes))")
+        }
     }
 
     private func text(of value: JSONValue) -> String {

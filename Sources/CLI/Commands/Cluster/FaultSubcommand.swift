@@ -146,7 +146,8 @@ struct FaultSubcommand: ParsableCommand {
     struct Pause: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Pause a node.")
         @Argument(help: "The node.") var node: String
-        @Option(help: ArgumentHelp("How long, up to 60s.", valueName: "time")) var `for`: DurationArgument
+        @Option(help: ArgumentHelp("How long to pause the node, up to 60s.", valueName: "time")) var `for`:
+            DurationArgument
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {
@@ -176,7 +177,7 @@ struct FaultSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            commandName: "list", abstract: "List the active faults and their hit counts.")
+            commandName: "list", abstract: "List the active faults and how often each has taken effect.")
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try list(ParleyRequest("GET", "/faults"), as: .faults, output, connection) }

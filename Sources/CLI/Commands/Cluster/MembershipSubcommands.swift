@@ -31,7 +31,7 @@ struct Members: ParsableCommand {
             abstract: "Add a member manually; parley serve --join does this automatically.")
         @Argument(help: "The member's name.") var name: String
         @Argument(help: "The member's peer URL.") var url: String
-        @Flag(help: "Add it as a non-voting learner.") var learner = false
+        @Flag(help: "Add the member as a non-voting learner.") var learner = false
         @Option(help: ArgumentHelp("The member to remove once the new one is a voter.", valueName: "name"))
         var replace: String?
         @OptionGroup var options: MemberChangeOptions
@@ -50,7 +50,8 @@ struct Members: ParsableCommand {
 
     struct Remove: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Remove a member. After exit code 0 its machine can be switched off.")
+            abstract:
+                "Remove a member. Once this command exits with 0, the member's machine can be switched off.")
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
@@ -98,7 +99,10 @@ struct Members: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Set the list of members, removing all others.")
         @Argument(help: "The names of the members to keep.") var names: [String]
-        @Flag(help: "Only show the planned changes and the fault tolerance during them.") var dryRun = false
+        @Flag(
+            help:
+                "Only show the planned changes, and how many node failures the cluster tolerates during them."
+        ) var dryRun = false
         @OptionGroup var options: MemberChangeOptions
 
         func run() throws {
@@ -123,17 +127,18 @@ struct Members: ParsableCommand {
 struct MemberChangeOptions: ParsableArguments {
     @Option(
         help: ArgumentHelp(
-            "How long to wait until the change is committed, also for a new member to start; 0s only "
-                + "records it. (default: --timeout)", valueName: "time"))
+            "How long to wait for the change to be committed, including the time for a new member to "
+                + "start. With 0s, the change is submitted without waiting. (default: --timeout)",
+            valueName: "time"))
     var wait: DurationArgument?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    /// Sends a change and prints the response. A change that is not committed fails, unless it is pending
-    /// and the caller expects that.
+    /// Sends a membership change and prints the response. Throws if the change is not committed, unless it is
+    /// still pending and the caller accepts a pending change.
     func send(_ request: ParleyRequest, acceptsPending: Bool = false) throws {
         var request = request
         if request.body != nil { request.headers.append(("Content-Type", "application/json")) }
-        // Earlier releases reject the parameter, so it is sent only on request.
+        // Earlier releases reject the `wait` parameter, so it is sent only if the user gave `--wait`.
         if let wait { request.query.append(("wait", "\(wait.span.milliseconds)ms")) }
         var client = try connection.client(waiting: wait?.span ?? .zero)
         let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
@@ -144,7 +149,11 @@ struct MemberChangeOptions: ParsableArguments {
         switch json.text("status") {
         case "committed": break
         case "pending":
-            let line = "the change is pending: \(detail). It continues; 'parley members' shows what is left"
+            let line =
+                """
+                the change is pending: \(detail). The cluster continues to apply it; 'parley members' shows \
+                the remaining steps
+                """
             let isExpected = wait.map { $0.span == .zero } ?? acceptsPending
             guard isExpected else { throw CommandFailure(.unavailable, line) }
             Terminal.write("parley: \(line)\n", to: STDERR_FILENO)

@@ -38,7 +38,7 @@ package struct TakeBackup: ParsableCommand {
         progress: ProgressReporter = ProgressReporter()
     ) throws -> (size: UInt64, revision: UInt64, answer: ParleyResponse) {
         var request = ParleyRequest("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
-        // At worst, a retry takes the newest snapshot twice.
+        // Retrying is safe: at worst, the node takes the snapshot twice.
         request.isIdempotent = true
         var progress = progress
         defer { progress.finish() }

@@ -8,7 +8,7 @@ import Primitives
 struct SpecSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "spec",
-        abstract: "Show the algorithms' states, transitions and messages.",
+        abstract: "Show the states, transitions and messages of the distributed algorithms that Parley uses.",
         discussion: """
               parley spec
               parley spec raft
@@ -16,7 +16,7 @@ struct SpecSubcommand: ParsableCommand {
             The specification is generated from the types that the running code uses. With --json, prints \
             the response of GET /spec.
             """)
-    @Argument(help: "Only this algorithm.") var algorithm: String?
+    @Argument(help: "Show only this algorithm, such as raft.") var algorithm: String?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -76,7 +76,8 @@ struct TransitionsSubcommand: ParsableCommand {
             """)
     @Option(help: "Only transitions of this algorithm, such as raft.") var algorithm: String?
     @Option(help: "Only transitions of this node, lease or lock.") var subject: String?
-    @Option(help: ArgumentHelp("Only transitions after this one.", valueName: "id")) var after: String?
+    @Option(help: ArgumentHelp("Only transitions after the one with this id.", valueName: "id")) var after:
+        String?
     @Option(help: ArgumentHelp("Exit after this many transitions.", valueName: "number")) var max: Int?
     @Flag(help: "Keep printing new transitions.") var follow = false
     @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -21,7 +21,8 @@ struct VerifySubcommand: ParsableCommand {
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
-        // Unless a timeout is given, the node's limit applies: hashing a large state takes a while.
+        // Hashing a large state takes a while. Unless `--timeout` is given, wait long enough for the node's
+        // own time limit to apply.
         var client = try connection.client(waiting: connection.timeout == nil ? .seconds(60) : .zero)
         let response = try withClientErrors { () throws(ClientError) in
             try client.sendChecked(ParleyRequest("GET", "/verify"))

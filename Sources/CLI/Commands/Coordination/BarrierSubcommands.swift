@@ -6,7 +6,7 @@ import Primitives
 struct BarrierSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "barrier",
-        abstract: "Wait until all parties have arrived.",
+        abstract: "Manage barriers, at which clients wait until all parties have arrived.",
         discussion: """
               parley barrier arrive start --member w1 --parties 3 --wait 60s && ./start-work
 
@@ -19,12 +19,15 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Arrive: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Arrive, and wait until all have arrived.")
+            abstract: "Arrive at a barrier, and wait until all parties have arrived.")
         @Argument(help: "The barrier.") var barrier: String
         @Option(help: "The party's name.") var member: String
         @Option(help: "The number of parties; creates the barrier if needed.") var parties: Int?
         @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
-        @Option(help: ArgumentHelp("Break the barrier when this lease ends.", valueName: "id"))
+        @Option(
+            help: ArgumentHelp(
+                "When this lease ends, mark the barrier as broken, which fails the waiting parties.",
+                valueName: "id"))
         var lease: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -40,7 +43,7 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Leave: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Leave, and wait until all have left.")
+            abstract: "Leave a barrier, and wait until all parties have left.")
         @Argument(help: "The barrier.") var barrier: String
         @Option(help: "The party's name.") var member: String
         @Option(help: ArgumentHelp("How long to wait.", valueName: "time")) var wait: DurationArgument?
@@ -89,7 +92,7 @@ struct BarrierSubcommand: ParsableCommand {
 
     struct Reset: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Start a new generation; waiting parties see a broken barrier.")
+            abstract: "Reset a barrier for a new round; parties that are waiting get a broken-barrier error.")
         @Argument(help: "The barrier.") var barrier: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

@@ -4,8 +4,8 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// The process that holds the name that this program needs. It is either alive and renewing its lease, or
-/// dead with a lease that expires soon.
+/// Another process that holds a name (of a key, worker or group member) that this program needs. That process
+/// is either alive and renewing its lease, or dead, in which case its lease expires soon.
 struct CurrentHolder {
     /// The time between checks of the lease.
     static let pollInterval = Instant.TimeAmount.milliseconds(200)
@@ -28,16 +28,25 @@ struct CurrentHolder {
             if case .refused(let problem) = error, problem.status == 404 { return false }
             throw CommandFailure(error)
         }
-        // Nodes disagree slightly about the remaining time.
+        // Allow a margin of 100 ms, because nodes disagree slightly about a lease's remaining time.
         let wasRenewed = minRemaining.map { remaining > $0 + .milliseconds(100) } ?? false
         guard !wasRenewed, Clock.now() < startedAt + Self.timeout else {
-            throw CommandFailure(.notAcquired, "another process has the name \(name)")
+            throw CommandFailure(
+                .notAcquired,
+                """
+                another process has the name \(name) registered under its lease; stop that process or use a \
+                different name
+                """
+            )
         }
         if minRemaining == nil, remaining > .seconds(1) {
             let waitTime = DurationArgument(.seconds(Int(remaining.milliseconds / 1_000) + 1))
                 .defaultValueDescription
             let text =
-                "parley: \(name) is taken: waiting up to \(waitTime) to see whether its holder is alive\n"
+                """
+                parley: the name \(name) is taken by another process: waiting up to \(waitTime) to see \
+                whether its lease expires\n
+                """
             Terminal.write(text, to: STDERR_FILENO)
         }
         minRemaining = min(remaining, minRemaining ?? remaining)

@@ -23,8 +23,8 @@ struct GroupMembership: ~Copyable {
     private var renewedAt: Instant
     /// When the last successful assignment poll was sent.
     private var polledAt: Instant
-    /// How long the member may keep working on a revoked partition. The revocation may have happened right
-    /// after the last poll.
+    /// How long the member may keep working on a partition after the group has revoked it. It is counted from
+    /// the last poll, because the partition may have been revoked right after that poll.
     private var revocation = Instant.TimeAmount.zero
     /// Whether another process has taken over the name.
     private var isFenced = false
@@ -45,7 +45,8 @@ struct GroupMembership: ~Copyable {
             }
         }
         let requestedAt = Clock.now()
-        // With the key a retry gets the first response, so 200 means that the member is another process.
+        // With an idempotency key, a retry gets the first response (201 Created). A 200 therefore means that
+        // another process has already joined under this name.
         var request = request
         let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
         request.headers.append(("Idempotency-Key", key))
@@ -53,11 +54,17 @@ struct GroupMembership: ~Copyable {
             try client.sendChecked(request)
         }
         guard response.status == 201 else {
-            throw CommandFailure(.notAcquired, "another process has the name \(worker)")
+            throw CommandFailure(
+                .notAcquired,
+                """
+                another process has the name \(worker) in this group; stop that process or use a different \
+                member name
+                """
+            )
         }
         guard let json = try? JSONValue(parsing: response.body), let lease = json.text("lease"),
             let milliseconds = json.number("ttl_ms")
-        else { throw CommandFailure(.failure, "the response is malformed") }
+        else { throw CommandFailure(.failure, "the response to the join request is malformed") }
         var membership = GroupMembership(
             path, worker, lease, .milliseconds(Int(milliseconds)), since: requestedAt, signals,
             ClusterClient(endpoints: client.endpoints, timeout: client.timeout, transport: CurlTransport()))
@@ -94,8 +101,9 @@ struct GroupMembership: ~Copyable {
         var assignment = first
         var outage = OutageReporter()
         while !isFenced, signals.next() == nil {
-            // A closed pipe means that the consumer of the partitions is gone, so leave. After any other
-            // write error it may still be working, so throw and let the membership expire.
+            // If the output pipe is closed, the process that works on the partitions has exited, so leave the
+            // group. After any other write error that process may still be working, so throw and let the
+            // membership expire.
             if let line = assignment, try !Terminal.tryWrite(withTrailingNewline(line)) { break }
             assignment = nil
             do throws(ClientError) {
@@ -104,7 +112,8 @@ struct GroupMembership: ~Copyable {
                     _ = try client.renew(lease: lease)
                     renewedAt = now
                 }
-                // Short enough to handle signals in between, and for one endpoint's share of the timeout.
+                // Keep each long poll short, so that signals are handled between polls and the poll fits into
+                // one endpoint's share of the timeout.
                 let share = client.timeout.milliseconds / Int64(client.endpoints.count)
                 assignment = try pollAssignment(wait: max(1, min(share / 2, 1_000)))
                 outage.succeeded()
@@ -119,9 +128,13 @@ struct GroupMembership: ~Copyable {
             }
         }
         guard !isFenced else {
-            throw CommandFailure(.notFound, "another process has joined as \(worker): all work must stop")
+            throw CommandFailure(
+                .notFound,
+                "another process has joined the group as \(worker): stop all work on this member's partitions"
+            )
         }
-        // Leaving by name could remove a successor.
+        // Leave by revoking the lease. Leaving by name could remove another process that has since joined
+        // under the same name.
         _ = try withClientErrors { () throws(ClientError) in try client.revoke(lease: lease) }
     }
 
@@ -137,7 +150,7 @@ struct GroupMembership: ~Copyable {
         guard let json = try? JSONValue(parsing: response.body), let next = json.number("generation"),
             let revocation = json.number("revocation_ms")
         else { return nil }
-        // Older nodes do not name the lease, and never replace a member.
+        // Nodes of earlier releases omit the lease from the response, but they also never replace a member.
         isFenced = json.text("lease").map { $0 != lease } ?? false
         guard !isFenced else { return nil }
         polledAt = requestedAt

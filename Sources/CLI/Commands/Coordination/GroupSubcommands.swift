@@ -31,7 +31,9 @@ struct GroupCreate: ParsableCommand {
     @Option(help: ArgumentHelp("The number of partitions. (default: 64)", valueName: "number"))
     var partitions: Int?
     @Option(
-        help: ArgumentHelp("sticky (the default), consistent_hash or round_robin.", valueName: "strategy"))
+        help: ArgumentHelp(
+            "How partitions are assigned: sticky (the default), consistent_hash or round_robin.",
+            valueName: "strategy"))
     var strategy: String?
     @Option(
         help: ArgumentHelp(
@@ -131,7 +133,7 @@ struct GroupSync: ParsableCommand {
     )
 
     @OptionGroup var member: MemberArguments
-    @Argument(help: "The assignment's generation.") var generation: UInt64
+    @Argument(help: "The generation number of the assignment to acknowledge.") var generation: UInt64
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {

@@ -4,8 +4,8 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Renews a lease or lock through any available node while this program or its command runs. It reports the
-/// loss before the lease can have expired.
+/// Renews a lease or lock through any available node while this program or its command runs. If renewals keep
+/// failing, it reports the lease as lost before the lease can have expired on the cluster.
 struct KeepAlive: ~Copyable {
     enum Outcome {
         /// The command exited with this shell exit code.
@@ -68,7 +68,8 @@ struct KeepAlive: ~Copyable {
         // After a long pause, such as a suspended machine, stop without contacting the cluster first.
         guard requestedAt < validUntil else {
             throw CommandFailure(
-                .unavailable, "it was not renewed in time: \(lastFailure ?? "this process was paused")")
+                .unavailable, "the lease was not renewed in time: \(lastFailure ?? "this process was paused")"
+            )
         }
         do throws(ClientError) {
             try renew(&client)
@@ -121,7 +122,7 @@ struct KeepAlive: ~Copyable {
             if command.isStopping { pause(until: command.killAt) } else { pause() }
             while let signal = signals.next() {
                 guard signal != .childEnded else { continue }
-                // The terminal's own signals have reached the command already.
+                // On a terminal, Ctrl-C has already sent SIGINT to the command, so it is not sent again.
                 command.forward(signal.number, wasDelivered: isOnTerminal && signal == .interrupt)
             }
             if let termination = command.poll() {

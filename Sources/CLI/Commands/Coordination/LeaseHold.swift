@@ -29,7 +29,10 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     @OptionGroup var options: LeaseGrantOptions
     @Option(help: ArgumentHelp("A key to attach to the lease; may be repeated.", valueName: "key=value"))
     var put: [String] = []
-    @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
+    @Option(
+        help: ArgumentHelp(
+            "The time from SIGTERM to SIGKILL when the command is stopped because the lease was lost.",
+            valueName: "time"))
     var grace = DurationArgument(.seconds(5))
     @Argument(parsing: .postTerminator, help: "The command to run while the lease is held, after --.")
     var command: [String] = []
@@ -88,7 +91,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
             _ = try keepAlive.client.put(item.key, item.value, if: .absent, under: .existing(lease))
         } catch {
             if case .refused(let problem) = error, problem.status == 412 {
-                throw CommandFailure(.notAcquired, "another process created \(item.name) first")
+                throw CommandFailure(.notAcquired, "another process created the key \(item.name) first")
             }
             throw CommandFailure(error)
         }
@@ -130,8 +133,7 @@ extension KeepAlive {
     /// Waits until a key left by an earlier process has expired. Throws if its owner is still alive.
     fileprivate mutating func waitUntilFree(_ key: [UInt8], _ name: String) throws {
         while let found = try withClientErrors({ () throws(ClientError) in try client.get(key, metadata: true)
-            })
-        {
+        }) {
             guard let lease = found.metadata?.text("lease") else {
                 throw CommandFailure(.notAcquired, "the key \(name) already exists and has no lease")
             }

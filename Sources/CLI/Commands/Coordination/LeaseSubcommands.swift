@@ -50,7 +50,7 @@ struct LeaseGrantOptions: ParsableArguments {
     var ttl: DurationArgument
     @Option(help: ArgumentHelp("The lease's id. (default: generated)", valueName: "id")) var id: String?
     @Option(help: ArgumentHelp("A descriptive name.", valueName: "text")) var name: String?
-    @Flag(help: "Detach its keys instead of deleting them when it ends.") var releaseKeys = false
+    @Flag(help: "When the lease ends, detach its keys instead of deleting them.") var releaseKeys = false
 
     var leaseOptions: LeaseOptions {
         LeaseOptions(timeToLive: ttl.span, id: id, name: name, releasesKeys: releaseKeys)

@@ -4,18 +4,18 @@ import ParleyClient
 import Primitives
 
 private let runDiscussion = """
-    Acquires the lock, leadership or permits, runs the command, and releases them. The command's exit code \
-    is passed on (128 plus the signal number if a signal killed it). They are held under a lease that is \
-    renewed through any available node, so they survive the failure of a node, including the leader. If \
-    this program is killed, the command is terminated too, and they are released at most a second after \
-    --ttl. If they are lost, because no renewal succeeded in time or another client broke the lock, the \
-    command gets SIGTERM, then SIGKILL after --grace. It may keep working until then, so send its fencing \
-    token with its writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the value of a Parley-Fence header) to \
-    have late writes rejected.
+    Acquires the lock, leadership or permits (below: the lock), runs the command, and releases the lock. The \
+    command's exit code is passed on (128 plus the signal number if a signal killed it). The lock is held \
+    under a lease that is renewed through any available node, so it survives the failure of a node, \
+    including the leader. If this program is killed, the command is terminated too, and the lock is released \
+    at most a second after --ttl. If the lock is lost, because no renewal succeeded in time or another \
+    client forced its release, the command gets SIGTERM, then SIGKILL after --grace. The command may keep \
+    working until then, so send its fencing token with its writes (PARLEY_FENCING_TOKEN; PARLEY_FENCE is the \
+    value of a Parley-Fence header) to have late writes rejected.
 
     Signals are forwarded to the command. It inherits the endpoints, the TLS files and the credential.
 
-    Exits with 75 if they were not acquired within --wait, with 76 if they were lost, with 126 or 127 if \
+    Exits with 75 if the lock was not acquired within --wait, with 76 if it was lost, with 126 or 127 if \
     the command can't be run, and otherwise with the command's exit code.
     """
 
@@ -65,7 +65,11 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Acquire: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Acquire a lock and print its token. It is held until it is released or expires.")
+            abstract:
+                """
+                Acquire a lock and print its fencing token. The lock is held until it is released or expires.
+                """
+        )
         @Argument(help: "The lock.") var name: String
         @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
@@ -86,7 +90,7 @@ struct LockSubcommand: LockKindSubcommand {
 
     struct Check: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Exit with 4 unless the token belongs to a current holder.")
+            abstract: "Check a fencing token: exit with 4 unless it belongs to a current holder of the lock.")
         @OptionGroup var held: HeldLockArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -143,7 +147,8 @@ struct ElectSubcommand: LockKindSubcommand {
     }
 
     struct Campaign: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Become the leader and print the token.")
+        static let configuration = CommandConfiguration(
+            abstract: "Campaign to become the election's leader, and print the fencing token.")
         @Argument(help: "The election.") var name: String
         @OptionGroup var candidacy: CandidateOptions
         @OptionGroup var options: AcquireOptions
@@ -213,7 +218,8 @@ struct SemaphoreSubcommand: LockKindSubcommand {
     }
 
     struct Acquire: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "Acquire permits and print the token.")
+        static let configuration = CommandConfiguration(
+            abstract: "Acquire permits and print the fencing token.")
         @Argument(help: "The semaphore.") var name: String
         @Option(help: ArgumentHelp("The owner's name. (default: host:pid:random)", valueName: "text"))
         var owner: String?
@@ -321,7 +327,7 @@ struct WatchLockSubcommand<Parent: LockKindSubcommand>: ParsableCommand {
             discussion: watchDiscussion)
     }
     @Argument(help: "The \(Parent.noun).") var name: String
-    @Option(help: ArgumentHelp("Exit after this many states.", valueName: "number")) var max: Int?
+    @Option(help: ArgumentHelp("Exit after printing this many states.", valueName: "number")) var max: Int?
     @OptionGroup(title: "Connection") var connection: ClientOptions
     func validate() throws { try validateMaxStates(max) }
     func run() throws { try watchLockState(Parent.kind, name, max, connection) }
@@ -344,11 +350,15 @@ struct CandidateOptions: ParsableArguments {
 
 /// The options for acquiring a lock of any kind.
 struct AcquireOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long to hold it without renewal.", valueName: "time")) var ttl:
+    @Option(
+        help: ArgumentHelp(
+            "How long the lock, leadership or permits are held without renewal.", valueName: "time")) var ttl:
         DurationArgument?
-    @Option(help: ArgumentHelp("Hold it until this lease ends.", valueName: "id")) var lease: String?
-    @Option(help: ArgumentHelp("How long to wait to acquire it.", valueName: "time")) var wait:
-        DurationArgument?
+    @Option(
+        help: ArgumentHelp("Hold the lock, leadership or permits until this lease ends.", valueName: "id"))
+    var lease: String?
+    @Option(help: ArgumentHelp("How long to wait for the lock, leadership or permits.", valueName: "time"))
+    var wait: DurationArgument?
 
     var query: [(name: String, value: String?)] {
         durationQueryItems(("ttl", ttl), ("wait", wait)) + queryItems(("lease", lease))
@@ -363,8 +373,8 @@ struct AcquireOptions: ParsableArguments {
 
 /// The arguments that identify a held lock.
 struct HeldLockArguments: ParsableArguments {
-    @Argument(help: "The name.") var name: String
-    @Option(help: "The token that was returned when it was acquired.") var token: UInt64
+    @Argument(help: "The name of the lock, election or semaphore.") var name: String
+    @Option(help: "The fencing token that acquire or campaign printed.") var token: UInt64
 
     func request(_ kind: LockKind, _ action: String, method: String = "POST") -> ParleyRequest {
         ParleyRequest(method, ParleyRequest.path(kind.path, name, action), query: [("token", "\(token)")])

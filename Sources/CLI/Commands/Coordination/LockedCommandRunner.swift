@@ -1,7 +1,7 @@
 // Runs a command while holding a lock, an election's leadership or semaphore permits.
 //
-// The lock is attached to a dedicated lease, whose renewals fail over. It therefore survives the failure of
-// any node, and expires with the lease if this program is killed.
+// The lock is attached to a dedicated lease, which is renewed through any available node. The lock therefore
+// survives the failure of any node, and expires with the lease if this program is killed.
 
 import ArgumentParser
 import CLISupport
@@ -12,12 +12,23 @@ import Primitives
 
 /// The options of the commands that run a program under a lock.
 struct LockedCommandOptions: ParsableArguments {
-    @Option(help: ArgumentHelp("How long it stays held after this program is killed.", valueName: "time"))
+    @Option(
+        help: ArgumentHelp(
+            "How long the lock, leadership or permits stay held after this program is killed.",
+            valueName: "time"))
     var ttl = DurationArgument(.seconds(15))
     @Option(
-        help: ArgumentHelp("How long to wait to acquire it. (default: until acquired)", valueName: "time"))
+        help: ArgumentHelp(
+            "How long to wait for the lock, leadership or permits. (default: until acquired)",
+            valueName: "time"))
     var wait: DurationArgument?
-    @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL if it is lost.", valueName: "time"))
+    @Option(
+        help: ArgumentHelp(
+            """
+            The time from SIGTERM to SIGKILL when the command is stopped because the lock, leadership or \
+            permits were lost.
+            """,
+            valueName: "time"))
     var grace = DurationArgument(.seconds(5))
     @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
 
@@ -52,8 +63,8 @@ struct LockedCommandRunner: ~Copyable {
     /// Sends the acquire requests. Its short timeout leaves time to renew the lease and to handle signals.
     private var acquireClient: ClusterClient<CurlTransport>
 
-    /// Slightly longer than `--ttl`, so that if this program is killed, its command stops before the lease
-    /// expires.
+    /// The lease's TTL. It is slightly longer than `--ttl`, so that if this program is killed, its command
+    /// stops before the lease expires.
     private var leaseTimeToLive: Instant.TimeAmount { min(options.ttl.span + .seconds(1), .seconds(86_400)) }
 
     /// The environment variable that passes the lock's name to the command.
@@ -175,7 +186,10 @@ struct LockedCommandRunner: ~Copyable {
         } catch {
             let ttl = DurationArgument(leaseTimeToLive).defaultValueDescription
             let text =
-                "parley: \(name) will be released when its lease expires, in at most \(ttl): \(error)\n"
+                """
+                parley: could not release \(name): \(error); it will be released when its lease expires, in \
+                at most \(ttl)\n
+                """
             Terminal.write(text, to: STDERR_FILENO)
         }
     }

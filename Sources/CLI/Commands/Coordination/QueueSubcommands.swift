@@ -26,7 +26,8 @@ struct QueueSubcommand: ParsableCommand {
             abstract: "Enqueue a message, creating the queue if needed.")
         @Argument(help: "The queue.") var queue: String
         @Argument(help: "The message; - for standard input.") var message: String
-        @Option(help: "0 to 255; higher values are delivered first in a priority queue.") var priority: UInt8?
+        @Option(help: "The message's priority, from 0 to 255; a priority queue delivers higher values first.")
+        var priority: UInt8?
         @Option(help: ArgumentHelp("Delay the delivery by this time.", valueName: "time")) var delay:
             DurationArgument?
         @Option(help: ArgumentHelp("Drop the message after this time.", valueName: "time")) var ttl:
@@ -56,7 +57,10 @@ struct QueueSubcommand: ParsableCommand {
         @Argument(help: "The queue.") var queue: String
         @Option(help: ArgumentHelp("How long to wait for a message.", valueName: "time")) var wait:
             DurationArgument?
-        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
+        @Option(
+            help: ArgumentHelp(
+                "How long a received message stays hidden from other consumers before it is redelivered.",
+                valueName: "time"))
         var visibility: DurationArgument?
         @Option(help: "The maximum number of messages.") var max: Int?
         @Option(help: "The consumer's name.") var consumer: String?
@@ -72,7 +76,9 @@ struct QueueSubcommand: ParsableCommand {
                 headers: isJSON ? [("Accept", "application/json")] : [])
             var client = try connection.client(waiting: wait?.span ?? .zero)
             let response = try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-            if response.status == 204 { throw CommandFailure(.notFound, "no message in '\(queue)'") }
+            if response.status == 204 {
+                throw CommandFailure(.notFound, "the queue '\(queue)' has no message available")
+            }
             if isJSON { return printResponse(response.body) }
             Terminal.write(response.body)
             Terminal.write("receipt \(response.header("parley-receipt") ?? "")\n", to: STDERR_FILENO)
@@ -160,16 +166,21 @@ struct QueueSubcommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "set", abstract: "Create or configure a queue; omitted settings get their defaults.")
         @Argument(help: "The queue.") var queue: String
-        @Option(help: ArgumentHelp("The visibility timeout.", valueName: "time"))
+        @Option(
+            help: ArgumentHelp(
+                "How long a received message stays hidden from other consumers before it is redelivered.",
+                valueName: "time"))
         var visibility: DurationArgument?
-        @Option(help: ArgumentHelp("The deliveries before a message is dead-lettered.", valueName: "count"))
+        @Option(
+            help: ArgumentHelp(
+                "The number of delivery attempts before a message is dead-lettered.", valueName: "count"))
         var maxAttempts: UInt64?
         @Option(help: ArgumentHelp("The dead-letter queue.", valueName: "queue")) var deadLetter: String?
-        @Option(help: ArgumentHelp("The maximum number of messages.", valueName: "count")) var maxLength:
-            UInt64?
+        @Option(help: ArgumentHelp("The maximum number of messages in the queue.", valueName: "count"))
+        var maxLength: UInt64?
         @Option(help: ArgumentHelp("Drop messages older than this.", valueName: "time")) var retention:
             DurationArgument?
-        @Option(help: "fifo or priority.") var order: String?
+        @Option(help: "The delivery order: fifo or priority.") var order: String?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
         func run() throws {

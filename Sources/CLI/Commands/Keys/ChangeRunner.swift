@@ -40,7 +40,7 @@ struct ChangeRunner {
         _ environment: ChildEnvironment, input: [UInt8]
     ) throws(SystemError) -> TerminationStatus? {
         var (command, end) = try start(environment)
-        // The command need not read all of its input.
+        // Ignore write errors, because the command need not read all of its input.
         try? Terminal.writeAll(input, to: end)
         close(end)
         return command.poll(waits: true)

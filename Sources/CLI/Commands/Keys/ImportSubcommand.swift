@@ -52,7 +52,7 @@ struct Import: ParsableCommand, AcceptsRawBytes {
 private struct ImportRun {
     /// The approximate maximum size of a batch.
     private static let maxBatchBytes = 256 << 10
-    /// Longer than the line of any value that can be stored.
+    /// The maximum line length. It is larger than the line for any value that can be stored.
     private static let maxLineBytes = 16 << 20
     /// The maximum number of failures that are reported individually.
     private static let maxReportedFailures = 20
@@ -102,7 +102,7 @@ private struct ImportRun {
         guard line.count < Self.maxLineBytes else {
             return fail(number, "the line exceeds the maximum size of a key and value")
         }
-        // Preserve the order: a key may appear again later, and its last value wins.
+        // Send the lines in file order: a key may appear again later, and its last value must win.
         let needsOwnBatch = isLeased(line)
         if needsOwnBatch || batch.count + line.count > Self.maxBatchBytes { try send() }
         batch += line + [10]
@@ -156,7 +156,8 @@ private struct ImportRun {
                 guard Clock.now() < end else {
                     let failure = CommandFailure(error)
                     throw CommandFailure(
-                        failure.code, "\(stored) lines were stored, then: \(failure.message)")
+                        failure.code,
+                        "the import failed after \(stored) lines were stored: \(failure.message)")
                 }
                 usleep(200_000)
             }

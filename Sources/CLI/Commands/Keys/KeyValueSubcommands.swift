@@ -30,9 +30,10 @@ struct Put: ParsableCommand, AcceptsRawBytes {
     @Argument(help: "The key.") var key: String
     @Argument(help: "The value; - for standard input.") var value: String?
     @Option(help: ArgumentHelp("Read the value from this file.", valueName: "path")) var file: String?
-    @Option(help: ArgumentHelp("Only if the key was last changed at this revision.", valueName: "revision"))
+    @Option(
+        help: ArgumentHelp("Write only if the key was last changed at this revision.", valueName: "revision"))
     var ifRevision: UInt64?
-    @Flag(help: "Only if the key does not exist.") var ifAbsent = false
+    @Flag(help: "Write only if the key does not exist.") var ifAbsent = false
     @OptionGroup(title: "Lease") var lease: KeyLeaseOptions
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -142,7 +143,9 @@ struct Delete: ParsableCommand, AcceptsRawBytes {
             """)
 
     @Argument(help: "The key.") var key: String
-    @Option(help: ArgumentHelp("Only if the key was last changed at this revision.", valueName: "revision"))
+    @Option(
+        help: ArgumentHelp("Delete only if the key was last changed at this revision.", valueName: "revision")
+    )
     var ifRevision: UInt64?
     @OptionGroup(title: "Fences") var fences: FenceOptions
     @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -37,9 +37,11 @@ struct EventsSubcommand: ParsableCommand {
     }
 
     struct List: ParsableCommand {
-        static let configuration = CommandConfiguration(abstract: "List the events that a node has.")
+        static let configuration = CommandConfiguration(
+            abstract: "List the events that one node has received.")
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
+        @Option(help: ArgumentHelp("Only events after the one with this id.", valueName: "id")) var after:
+            String?
         @OptionGroup var output: TableOptions
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -55,7 +57,8 @@ struct EventsSubcommand: ParsableCommand {
                 repeated.
                 """)
         @Option(help: "Only events of this topic.") var topic: String?
-        @Option(help: ArgumentHelp("Only events after this one.", valueName: "id")) var after: String?
+        @Option(help: ArgumentHelp("Only events after the one with this id.", valueName: "id")) var after:
+            String?
         @Option(help: ArgumentHelp("Exit after this many events.", valueName: "number")) var max: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -90,7 +93,12 @@ struct EventsSubcommand: ParsableCommand {
 
     struct Show: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Show which nodes have an event. Query the node that published it.")
+            abstract:
+                """
+                Show which nodes have received an event. Send this command to the node that published the \
+                event.
+                """
+        )
         @Argument(help: "The event's id.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
 

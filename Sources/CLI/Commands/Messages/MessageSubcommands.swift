@@ -30,7 +30,9 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
     @Option(help: "The delivery order. (default: none)") var ordering: Ordering?
     @Option(help: "The channel, which separates streams of messages.") var channel: String?
     @Option(help: "The sender. (default: the node's name)") var from: String?
-    @Option(help: ArgumentHelp("How long to keep trying to deliver it. (default: 1h)", valueName: "duration"))
+    @Option(
+        help: ArgumentHelp(
+            "How long to keep trying to deliver the message. (default: 1h)", valueName: "duration"))
     var ttl: String?
     @Option(help: "An idempotency key: retries with the same key deliver the message once.") var key: String?
     @Flag(help: "Wait until the outcome of the delivery is known.") var wait = false
@@ -62,7 +64,12 @@ struct SendSubcommand: ParsableCommand, AcceptsRawBytes {
 struct SentSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "sent",
-        abstract: "Show a message's delivery status. Query the node that accepted it.")
+        abstract:
+            """
+            Show a message's delivery status. Send this command to the node through which the message was \
+            sent.
+            """
+    )
     @Argument(help: "The message's id.") var id: String
     @OptionGroup(title: "Connection") var connection: ClientOptions
 

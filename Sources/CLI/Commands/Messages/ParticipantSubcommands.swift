@@ -33,7 +33,13 @@ struct ParticipantRegister: ParsableCommand {
         help: ArgumentHelp(
             "How long the registration lasts without renewal. (default: 30s)", valueName: "time"))
     var ttl: String?
-    @Flag(help: "If it is already registered, move its home to the node that is contacted.") var move = false
+    @Flag(
+        help:
+            """
+            If the participant is already registered on another node, move it to the node that receives this \
+            request.
+            """
+    ) var move = false
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
     func run() throws {
@@ -59,7 +65,8 @@ struct ParticipantList: ParsableCommand {
 
 struct ParticipantShow: ParsableCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show a participant's home node and lease.")
+        commandName: "show",
+        abstract: "Show a participant's lease and its home node, which keeps its inbox and state.")
 
     @Argument(help: "The participant's name.") var name: String
     @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -6,7 +6,7 @@ import Primitives
 struct ParticipantStepSubcommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "step",
-        abstract: "Atomically consume messages, update the state and send messages.",
+        abstract: "In one atomic step, consume a participant's messages, update its state and send messages.",
         discussion: """
               parley participant step a --state '{"balance":90}' --send b=10
               parley participant step b --take 01JDABCDEFGHJKMNPQRSTVWXYZ --state 10
@@ -17,7 +17,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
     @Argument(help: "The participant's name.") var name: String
     @Option(help: ArgumentHelp("A message to consume; may be repeated.", valueName: "id"))
     var take: [String] = []
-    @Option(help: "The state, as JSON of up to 64 KiB.") var state: String?
+    @Option(help: "The participant's new state, as JSON of up to 64 KiB.") var state: String?
     @Option(help: ArgumentHelp("A recipient and a message; may be repeated.", valueName: "name=text"))
     var send: [String] = []
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -37,7 +37,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
         json.beginArray()
         for message in send {
             guard let middle = message.firstIndex(of: "=") else {
-                throw ValidationError("--send \(message): write name=text")
+                throw ValidationError("--send \(message): expected the form name=text")
             }
             json.beginObject()
             json.field("to", String(message[..<middle]))
@@ -54,7 +54,7 @@ struct ParticipantStepSubcommand: ParsableCommand {
 struct ParticipantSnapshot: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "snapshot",
-        abstract: "Take a consistent global snapshot of all states and in-flight messages.",
+        abstract: "Take a consistent global snapshot of all participants' states and in-flight messages.",
         discussion: """
               parley participant snapshot --timeout 2s
 

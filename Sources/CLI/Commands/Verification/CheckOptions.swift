@@ -35,8 +35,8 @@ package struct CheckOptions: ParsableArguments {
         @Option(
             help: ArgumentHelp(
                 """
-                The nodes; all of them are used. Environment: PARLEY_ENDPOINTS. (default: \
-                http://127.0.0.1:7071)
+                The node URLs; requests are spread over all of them. Environment: PARLEY_ENDPOINTS. \
+                (default: http://127.0.0.1:7071)
                 """,
                 valueName: "url,…"))
         package var endpoints: String?
@@ -45,10 +45,21 @@ package struct CheckOptions: ParsableArguments {
                 "The key prefix, which no other client may use. (default: parley-check/ and a random number)",
                 valueName: "text"))
         package var prefix: String?
-        @Flag(help: "Keep the keys at the end. They are always kept after a violation.") package var keep =
+        @Flag(
+            help:
+                """
+                Do not delete the test keys at the end. They are always kept after a linearizability \
+                violation.
+                """
+        ) package var keep =
             false
         @Flag(
-            help: "Assume no other writers: every revision must come from this check.")
+            help:
+                """
+                Assume that no other client writes to the cluster, so every new revision must come from this \
+                check.
+                """
+        )
         package var exclusive = false
 
         package init() {}
@@ -86,16 +97,23 @@ package struct CheckOptions: ParsableArguments {
     }
 
     package struct Output: ParsableArguments {
-        @Option(help: ArgumentHelp("Check this history file instead of a cluster.", valueName: "path"))
+        @Option(
+            help: ArgumentHelp(
+                "Check the operations recorded in this history file instead of a running cluster.",
+                valueName: "path"))
         package var history: String?
         @Option(
             help: ArgumentHelp(
-                "The history file to write. (default: parley-check-<time>.jsonl in the current directory)",
+                """
+                The file in which to record all operations. (default: parley-check-<time>.jsonl in the \
+                current directory)
+                """,
                 valueName: "path"))
         package var out: String?
         @Option(
             help: ArgumentHelp(
-                "The maximum number of search steps per key.", valueName: "number"))
+                "The maximum number of steps per key in the search for a linearizable order.",
+                valueName: "number"))
         package var steps = 12_000_000
         @Flag(help: "Print the verdict as one JSON object, and progress on standard error.")
         package var json = false

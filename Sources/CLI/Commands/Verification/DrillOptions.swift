@@ -27,12 +27,15 @@ package struct DrillOptions: ParsableArguments {
     package var `for` = DurationArgument(.seconds(5))
     @Option(
         help: ArgumentHelp(
-            "Any of the nodes; the others are found through them. Environment: PARLEY_ENDPOINTS. "
-                + "(default: http://127.0.0.1:7071)", valueName: "url,…"))
+            "The URLs of one or more nodes; the other nodes are discovered through them. Environment: "
+                + "PARLEY_ENDPOINTS. (default: http://127.0.0.1:7071)", valueName: "url,…"))
     package var endpoints: String?
     @Option(
         help: ArgumentHelp(
-            "The history file to write. (default: none, unless it is needed as evidence)",
+            """
+            The file in which to record all client operations. (default: none, unless it is needed as \
+            evidence)
+            """,
             valueName: "path"))
     package var out: String?
     @Flag(help: "Print the result as one JSON object, and progress on standard error.")

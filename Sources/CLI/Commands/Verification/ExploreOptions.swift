@@ -27,7 +27,10 @@ package struct ExploreOptions: ParsableArguments {
     @OptionGroup(title: "Bounds") package var changes: ExploreBounds
 
     package struct SearchOptions: ParsableArguments {
-        @Option(help: ArgumentHelp("The scope to explore; may be repeated.", valueName: "name")) package
+        @Option(
+            help: ArgumentHelp(
+                "The scope (a named initial state with event bounds) to explore; may be repeated.",
+                valueName: "name")) package
             var scope: [String] =
                 []
         @Option(help: ArgumentHelp("Stop each search after this many states.", valueName: "number"))
@@ -55,41 +58,76 @@ package struct ExploreOptions: ParsableArguments {
     package init() {}
 }
 
-/// Command-line bounds, each of which overrides the scope's.
+/// The model checker's bounds from the command line. Each one overrides the same bound of the selected scope.
 package struct ExploreBounds: ParsableArguments {
-    @Option(help: ArgumentHelp("Nodes, from 1 to 5.", valueName: "number")) package var nodes: Int?
-    @Option(help: ArgumentHelp("The highest term.", valueName: "number")) package var terms: Int?
-    @Option(help: ArgumentHelp("Proposals.", valueName: "number")) package var entries: Int?
-    @Option(help: ArgumentHelp("Election timeouts.", valueName: "number")) package var timeouts: Int?
-    @Option(help: ArgumentHelp("Heartbeat timeouts of leaders.", valueName: "number")) package var heartbeats:
+    @Option(help: ArgumentHelp("The number of nodes, from 1 to 5.", valueName: "number")) package var nodes:
         Int?
+    @Option(help: ArgumentHelp("The highest Raft term to explore.", valueName: "number")) package var terms:
+        Int?
+    @Option(help: ArgumentHelp("Proposals.", valueName: "number")) package var entries: Int?
+    @Option(help: ArgumentHelp("The maximum number of election timeouts.", valueName: "number")) package
+        var timeouts: Int?
+    @Option(help: ArgumentHelp("The maximum number of leader heartbeat timeouts.", valueName: "number"))
+    package var heartbeats: Int?
     @Option(help: ArgumentHelp("Reads.", valueName: "number")) package var reads: Int?
-    @Option(help: ArgumentHelp("Leadership transfers.", valueName: "number")) package var transfers: Int?
+    @Option(help: ArgumentHelp("The maximum number of leadership transfers.", valueName: "number")) package
+        var transfers: Int?
     @Option(help: ArgumentHelp("Checkpoints.", valueName: "number")) package var checkpoints: Int?
     @Option(help: ArgumentHelp("Crashes.", valueName: "number")) package var crashes: Int?
-    @Option(help: ArgumentHelp("Duplicated messages.", valueName: "number")) package var duplicates: Int?
-    @Option(help: ArgumentHelp("Messages delivered out of order, if they are ordered.", valueName: "number"))
+    @Option(help: ArgumentHelp("The maximum number of duplicated messages.", valueName: "number")) package
+        var duplicates: Int?
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of messages that are delayed out of the order set by --order.",
+            valueName: "number"))
     package var delays: Int?
-    @Option(help: ArgumentHelp("Appends that lose their last entry.", valueName: "number"))
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of append messages that are sent without their last entry.",
+            valueName: "number"))
     package var shortened: Int?
-    @Option(help: ArgumentHelp("Moves of a node across a partition.", valueName: "number"))
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of times that a node is cut off by a network partition.", valueName: "number")
+    )
     package var partitions: Int?
-    @Option(help: ArgumentHelp("Writes that are not durable immediately.", valueName: "number"))
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of disk writes that are not durable immediately.", valueName: "number"))
     package var slowPersists: Int?
-    @Option(help: ArgumentHelp("Events batched with the next one.", valueName: "number"))
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of events that a node processes together with its next event.",
+            valueName: "number"))
     package var sharedTurns: Int?
-    @Option(help: ArgumentHelp("Reports of an unreachable peer.", valueName: "number")) package
+    @Option(
+        help: ArgumentHelp(
+            "The maximum number of times that a node is notified that a peer is unreachable.",
+            valueName: "number")) package
         var unreachables: Int?
-    @Option(help: ArgumentHelp("Actions taken while messages are in flight.", valueName: "number"))
+    @Option(
+        help: ArgumentHelp(
+            """
+            The maximum number of spontaneous node actions, such as timeouts, while messages are still in \
+            flight.
+            """,
+            valueName: "number"))
     package var haste: Int?
-    @Option(help: ArgumentHelp("The total number of faults.", valueName: "number")) package var faults: Int?
+    @Option(help: ArgumentHelp("The maximum total number of faults.", valueName: "number")) package
+        var faults: Int?
     @Option(help: ArgumentHelp("The maximum number of entries per append.", valueName: "number"))
     package var entriesPerAppend: Int?
-    @Option(help: ArgumentHelp("The message ordering: any, link or whole.", valueName: "order"))
+    @Option(
+        help: ArgumentHelp(
+            "The message delivery order: any, link (FIFO on each link) or whole (one global FIFO order).",
+            valueName: "order"))
     package var order: OrderName?
-    @Option(help: ArgumentHelp("The initial state: fresh or led.", valueName: "start")) package var start:
-        StartName?
-    @Flag(help: "Disable symmetry reduction over node names.") package var mirrorImages =
+    @Option(
+        help: ArgumentHelp(
+            "The initial state: fresh (no node has run yet) or led (node 1 is already the leader).",
+            valueName: "start")) package var start: StartName?
+    @Flag(help: "Disable symmetry reduction, which treats states that differ only in node names as equal.")
+    package var mirrorImages =
         false
 
     package init() {}

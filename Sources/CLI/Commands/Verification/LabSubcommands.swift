@@ -41,6 +41,7 @@ private func execLab() throws(CommandFailure) {
     let configuration = directory.last == "debug" ? "debug" : "release"
     throw CommandFailure(
         .failure,
-        "this needs parley-lab, which is not beside \(executable): install it there, or build it with "
-            + "`swift build -c \(configuration) --product parley-lab`")
+        "this command needs the parley-lab executable, which is not beside \(executable): install it "
+            + "in the same directory, or build it with `swift build -c \(configuration) --product "
+            + "parley-lab`")
 }

@@ -52,35 +52,47 @@ package struct SimulateOptions: ParsableArguments {
     }
 
     package struct Clusters: ParsableArguments {
-        @Option(help: ArgumentHelp("lite, std, members, scarce, wide, long or lifecycle.", valueName: "name"))
+        @Option(
+            help: ArgumentHelp(
+                "The simulation profile: lite, std, members, scarce, wide, long or lifecycle.",
+                valueName: "name"))
         package var profile = ProfileName.std
 
         @Option(
             help: ArgumentHelp("How many nodes, from 1 to 64. (default: the profile's)", valueName: "number"))
         package var nodes: Int?
 
-        @Option(help: ArgumentHelp("The parts to omit, as printed in a failure report.", valueName: "what"))
+        @Option(
+            help: ArgumentHelp(
+                "The parts of the simulated run to omit, as printed in the report of a minimized failure.",
+                valueName: "what"))
         package var reduce: String?
 
         @Option(
-            help: ArgumentHelp("Enable a planted bug; needs a build that includes them.", valueName: "name"))
+            help: ArgumentHelp(
+                """
+                Enable a deliberately planted bug, to test the simulator; needs a build that includes \
+                planted bugs.
+                """,
+                valueName: "name"))
         package var plant: String?
 
         package init() {}
     }
 
     package struct Failures: ParsableArguments {
-        @Flag(help: "Print a line for each step; with --seed.")
+        @Flag(help: "Print a line for each simulation step; use with --seed.")
         package var trace = false
 
         @Flag(help: "Stop at the first failing run.")
         package var stopAtFirst = false
 
         @Option(
-            help: ArgumentHelp("The maximum number of runs for shrinking a failure.", valueName: "number"))
+            help: ArgumentHelp(
+                "The maximum number of reruns used to minimize a failing run.", valueName: "number"))
         package var tries = 150
 
-        @Flag(help: "Print how often each coverage mark was reached.")
+        @Flag(help: "Print how often each coverage mark (an instrumented point in the code) was reached.")
         package var marks = false
 
         @Flag(help: .hidden)

@@ -1,4 +1,5 @@
-// Turns any command into a job worker: claims parts and runs the command for each.
+// Turns any command into a job worker: claims the job's parts (its units of work) and runs the command for
+// each.
 
 import ArgumentParser
 import CLISupport
@@ -8,7 +9,7 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// A part that this program has claimed.
+/// A part of a job that this program has claimed.
 private struct ClaimedJobPart {
     var number: UInt64 = 0
     var token: UInt64 = 0
@@ -36,7 +37,8 @@ private struct ClaimedJobPart {
 
 /// Claims parts of a job, runs a command for each, and reports the results.
 struct JobRun: ~Copyable {
-    /// How long to look for a node at the start. Once one has responded, an outage is waited out.
+    /// How long to try to reach a node at startup. Once a node has responded, later outages are retried
+    /// indefinitely.
     private static let connectTimeout = Instant.TimeAmount.seconds(30)
     /// The time between SIGTERM and SIGKILL.
     private static let gracePeriod = Instant.TimeAmount.seconds(5)
@@ -171,7 +173,7 @@ struct JobRun: ~Copyable {
         if termination != .exited(0) {
             failure = "\(command[0]) \(termination.description)"
         } else if output.isTruncated {
-            failure = "its output is longer than \(TaskReport.maxResultBytes) bytes"
+            failure = "the command's output is longer than \(TaskReport.maxResultBytes) bytes"
         } else {
             var text = output.suffix()
             while text.last == 10 { text.removeLast() }
@@ -179,7 +181,7 @@ struct JobRun: ~Copyable {
                 guard let response = try sendWithRetries(partRequest(part, "", json)) else { return }
                 if response.status == 422 { failure = Problem(response).description }
             } else {
-                failure = "its output is neither JSON nor text"
+                failure = "the command's output is neither JSON nor text"
             }
         }
         guard let failure else { return }
@@ -218,7 +220,8 @@ struct JobRun: ~Copyable {
             if stopSignal == nil {
                 guard Clock.now() >= renewAt else { continue }
                 renewAt = Clock.now() + interval
-                // Keep running without a response: the next heartbeat may succeed in time.
+                // If the heartbeat gets no response, keep the command running: the next heartbeat may succeed
+                // in time.
                 guard let response = try? client.perform(partRequest(part, "/heartbeat")),
                     response.status == 409
                 else {

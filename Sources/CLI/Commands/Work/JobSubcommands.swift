@@ -37,18 +37,25 @@ struct JobSubcommand: ParsableCommand {
 
     struct Create: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Create a job.")
-        @Argument(help: "The parts, one per argument.") var parts: [String] = []
-        @Option(help: ArgumentHelp("Instead of parts: the start of an integer range.", valueName: "number"))
+        @Argument(help: "The job's parts (units of work), one per argument.") var parts: [String] = []
+        @Option(
+            help: ArgumentHelp(
+                "The start of an integer range that is split into parts, instead of listing the parts.",
+                valueName: "number"))
         var from: Int64?
         @Option(help: ArgumentHelp("The end of the range (exclusive).", valueName: "number")) var to: Int64?
         @Option(help: ArgumentHelp("The number of integers per part. (default: 1)", valueName: "count"))
         var size: UInt64?
-        @Option(help: "sum, min, max, count, concat, merge, vote or none.") var combine: String?
+        @Option(
+            help: "How the parts' results are combined: sum, min, max, count, concat, merge, vote or none.")
+        var combine: String?
         @Option(help: "How many parts must complete: all, majority or a number.") var quorum: String?
         @Option(help: ArgumentHelp("How long a claim lasts without a heartbeat.", valueName: "time"))
         var claimTimeout: DurationArgument?
         @Option(
-            help: ArgumentHelp("Also give a part to another worker after this time.", valueName: "time"))
+            help: ArgumentHelp(
+                "If a part is still unfinished after this time, also give it to a second worker.",
+                valueName: "time"))
         var backupAfter: DurationArgument?
         @Option(help: ArgumentHelp("Fail the job after this many failures of one part.", valueName: "count"))
         var maxAttempts: UInt64?
@@ -124,7 +131,8 @@ struct JobSubcommand: ParsableCommand {
 
     struct Claim: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Claim a part.", discussion: "Exits with 3 if no part is available.")
+            abstract: "Claim one part of a job to work on.",
+            discussion: "Exits with 3 if no part is available.")
         @Argument(help: "The job.") var job: String
         @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
         @Option(help: ArgumentHelp("How long to wait for a part.", valueName: "time")) var wait:
@@ -148,7 +156,7 @@ struct JobSubcommand: ParsableCommand {
     struct ClaimedPartArguments: ParsableArguments {
         @Argument(help: "The job.") var job: String
         @Argument(help: "The part's number.") var part: UInt32
-        @Argument(help: "The token that claim printed.") var token: UInt64
+        @Argument(help: "The claim's token, as printed by 'job claim'.") var token: UInt64
 
         func request(_ rest: String = "", _ body: [UInt8]) -> ParleyRequest {
             var request = ParleyRequest(

@@ -47,7 +47,7 @@ struct SupervisedCommand {
 
     /// Forwards a signal, unless the command has already received it.
     mutating func forward(_ number: Int32, wasDelivered: Bool = false) {
-        // Many programs treat SIGHUP as a request to reload their configuration.
+        // SIGHUP does not count as a request to stop, because many programs reload their configuration on it.
         if number != SIGHUP {
             wasSignaled = true
             descendants.recordDescendants()

@@ -33,9 +33,10 @@ struct TailBuffer {
 /// A command that gets a task's payload on standard input, and whose output is captured.
 struct TaskProcess: ~Copyable {
     var command: SupervisedCommand
-    /// The end of the command's standard output.
+    /// The last bytes of the command's standard output.
     private(set) var output = TailBuffer(limit: TaskReport.maxResultBytes)
-    /// The end of the command's standard error, which is also forwarded.
+    /// The last bytes of the command's standard error. All of it is also forwarded to this program's standard
+    /// error.
     private(set) var errors = TailBuffer(limit: TaskReport.maxReasonBytes)
     private var input: Descriptor?
     private var payload: ArraySlice<UInt8>

@@ -28,7 +28,7 @@ struct TaskSubcommand: ParsableCommand {
     struct TaskOptions: ParsableArguments {
         @Option(help: ArgumentHelp("The labels that a worker must have.", valueName: "label,…")) var labels:
             String?
-        @Option(help: "0 to 255; higher values run first.") var priority: UInt8?
+        @Option(help: "The task's priority, from 0 to 255; higher values run first.") var priority: UInt8?
         @Option(help: ArgumentHelp("The maximum number of attempts. (default: 3)", valueName: "count"))
         var maxAttempts: Int?
         @Option(
@@ -102,7 +102,8 @@ struct TaskSubcommand: ParsableCommand {
 
     struct List: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "List tasks, the oldest first.")
-        @Option(help: "waiting, ready, claimed, completed, failed or cancelled.") var state: String?
+        @Option(help: "Only tasks in this state: waiting, ready, claimed, completed, failed or cancelled.")
+        var state: String?
         @Option(help: "Only tasks of this kind.") var kind: String?
         @OptionGroup var page: PageOptions
         @OptionGroup var output: TableOptions
@@ -171,7 +172,7 @@ struct TaskSubcommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Claim one or more tasks.", discussion: "Exits with 3 if no task is available.")
         @Option(help: "The worker's name. (default: host:pid:random)") var worker: String?
-        @Option(help: ArgumentHelp("Tasks of these kinds. (default: all)", valueName: "kind,…"))
+        @Option(help: ArgumentHelp("Claim only tasks of these kinds. (default: all)", valueName: "kind,…"))
         var kinds: String?
         @Option(help: ArgumentHelp("The maximum number of tasks.", valueName: "count")) var max: Int?
         @Option(help: ArgumentHelp("How long to wait for a task.", valueName: "time")) var wait:
@@ -196,7 +197,7 @@ struct TaskSubcommand: ParsableCommand {
     /// The arguments that identify a claimed task.
     struct ClaimedTaskArguments: ParsableArguments {
         @Argument(help: "The task's id.") var id: String
-        @Option(help: "The token that claim printed.") var token: UInt64
+        @Option(help: "The claim's token, as printed by 'task claim'.") var token: UInt64
 
         func request(_ action: String, _ query: [(name: String, value: String?)] = []) -> ParleyRequest {
             ParleyRequest(
@@ -233,7 +234,7 @@ struct TaskSubcommand: ParsableCommand {
         static let configuration = CommandConfiguration(
             abstract: "Report that a task failed; it is retried later.")
         @OptionGroup var task: ClaimedTaskArguments
-        @Argument(help: "The reason.") var reason: String?
+        @Argument(help: "Why the task failed.") var reason: String?
         @Flag(help: "Do not retry the task.") var final = false
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
@@ -245,7 +246,7 @@ struct TaskSubcommand: ParsableCommand {
 
     struct Release: ParsableCommand {
         static let configuration = CommandConfiguration(
-            abstract: "Release a task without counting an attempt.")
+            abstract: "Give up a claimed task, without counting this as an attempt.")
         @OptionGroup var task: ClaimedTaskArguments
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws { try sendAndPrint(task.request("/release"), connection) }

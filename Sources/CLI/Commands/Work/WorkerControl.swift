@@ -61,7 +61,7 @@ final class WorkerControl: Sendable {
     let reaper: ProcessReaper
     /// Wakes the signal-handling thread.
     let wakeUp: WakeUp
-    /// Wake the task threads, by index.
+    /// One wake-up signal for each task thread, indexed by thread number.
     let wakeUps: [WakeUp]
     private let state: Mutex<State>
 
@@ -92,7 +92,8 @@ final class WorkerControl: Sendable {
         set { state.withLock { $0.registeredUntil = newValue } }
     }
 
-    /// Reserves one task of the remaining count. Returns false if the thread must not claim another.
+    /// Counts one task against the worker's task limit. Returns false if the thread must not claim another
+    /// task.
     func reserveTask() -> Bool {
         state.withLock { state in
             guard !state.isStopping, state.remaining > 0 else { return false }

@@ -87,8 +87,8 @@ struct WorkerRun: ~Copyable {
         }
     }
 
-    /// Registers the worker once an earlier registration of its name has expired. Throws if that process is
-    /// alive. Returns false if a signal arrived.
+    /// Registers the worker, after waiting for any earlier registration with the same name to expire. Throws
+    /// if the process that made the earlier registration is still alive. Returns false if a signal arrived.
     private mutating func acquireName() throws(CommandFailure) -> Bool {
         let name = settings.name
         while true {
@@ -129,7 +129,7 @@ struct WorkerRun: ~Copyable {
             }
             isDisconnected = false
             if isReplaced {
-                let message = "another process has the name \(settings.name)"
+                let message = "another process has the name \(settings.name) now and has replaced this worker"
                 control.stop(.init(message: message, code: ExitStatus.lost.rawValue))
             }
         } catch {
@@ -148,7 +148,10 @@ struct WorkerRun: ~Copyable {
             try client.remove(worker: settings.name)
         } catch {
             Terminal.write(
-                "parley: \(settings.name) stays registered until its lease expires: \(error)\n",
+                """
+                parley: could not deregister the worker \(settings.name): \(error); it stays registered \
+                until its lease expires\n
+                """,
                 to: STDERR_FILENO)
         }
     }
@@ -161,13 +164,13 @@ struct WorkerRun: ~Copyable {
         if let signal { return exitIfThreadsRemain(with: 128 + signal) }
         guard settings.isOnce else { return exitIfThreadsRemain(with: 0) }
         guard let code = control.code else {
-            throw CommandFailure(.notFound, "there was no task")
+            throw CommandFailure(.notFound, "no task was available")
         }
         return code
     }
 
-    /// Skips the exit handlers if threads are still polling for tasks, since those would tear down state that
-    /// the threads use.
+    /// Exits immediately if threads are still polling for tasks. This skips the exit handlers, which would
+    /// tear down state that those threads use.
     private func exitIfThreadsRemain(with code: Int32) -> Int32 {
         if !control.haveThreadsExited { _exit(code) }
         return code

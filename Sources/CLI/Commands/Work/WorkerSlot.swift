@@ -82,7 +82,8 @@ struct WorkerSlot: ~Copyable {
         while !control.isStopping {
             let (requestedAt, key) = (Clock.now(), newIdempotencyKey())
             let wait = end == .never ? Self.wait : min(Self.wait, max(.zero, end - requestedAt))
-            // Keep the same key until a node responds, because a task may already have been claimed.
+            // Reuse the idempotency key until a node responds, because an unanswered request may already have
+            // claimed a task.
             while true {
                 switch try requestTask(wait, key) {
                 case .task(let task): return (task, requestedAt)
@@ -119,7 +120,7 @@ struct WorkerSlot: ~Copyable {
         client.timeout = min(max(claimState.interval, .milliseconds(200)), .seconds(5))
         // If the response was delayed, the claim may already have expired.
         if let reason = heartbeatIfDue(&claimState) {
-            log("\(task.id) was lost: \(reason)")
+            log("the claim on task \(task.id) was lost: \(reason)")
             return ExitStatus.lost.rawValue
         }
         let variables = [
@@ -133,7 +134,7 @@ struct WorkerSlot: ~Copyable {
                 payload: task.payload, reaper: control.reaper, waking: poller)
             return supervise(&process, &claimState)
         } catch {
-            // The command would fail to start for every other task too.
+            // Release the task and stop the worker: the command would fail to start for every other task too.
             _ = report(.release, of: task)
             control.stop(.init(message: "\(settings.command[0]): \(error)", code: error.shellExitCode))
             return nil
@@ -154,7 +155,7 @@ struct WorkerSlot: ~Copyable {
             if control.isStopping {
                 process.command.stop(after: settings.grace)
             } else if let reason = heartbeatIfDue(&claimState) {
-                log("\(task.id) was lost: \(reason)")
+                log("the claim on task \(task.id) was lost: \(reason)")
                 isLost = true
                 process.command.stop(after: settings.grace)
             }
@@ -167,7 +168,12 @@ struct WorkerSlot: ~Copyable {
         }
         if termination == .exited(0) {
             if process.output.isTruncated {
-                log("\(task.id): the result is the last \(TaskReport.maxResultBytes) bytes of the output")
+                log(
+                    """
+                    task \(task.id): the output is too long, so only its last \(TaskReport.maxResultBytes) \
+                    bytes are kept as the result
+                    """
+                )
             }
             return report(.complete(process.output.suffix()), of: task) ? 0 : ExitStatus.lost.rawValue
         }
@@ -233,7 +239,12 @@ struct WorkerSlot: ~Copyable {
                 }
                 if control.isStopping, end == .never { end = Clock.now() + Self.shutdownTimeout }
                 guard Clock.now() < end else {
-                    log("\(task.id) becomes ready again when its claim expires: \(error)")
+                    log(
+                        """
+                        could not report the outcome of task \(task.id): \(error); the task becomes ready \
+                        again when its claim expires
+                        """
+                    )
                     return false
                 }
                 pause(until: Clock.now() + .milliseconds(200))

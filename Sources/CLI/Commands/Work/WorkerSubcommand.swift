@@ -38,7 +38,7 @@ struct WorkerSubcommand: ParsableCommand {
                 Exits with 126 or 127 if the command can't be run. With --once, exits with the command's \
                 exit code, with 76 if the task was lost, or with 3 if there was no task.
                 """)
-        @Option(help: ArgumentHelp("Tasks of these kinds. (default: all)", valueName: "kind,…"))
+        @Option(help: ArgumentHelp("Claim only tasks of these kinds. (default: all)", valueName: "kind,…"))
         var kinds: String?
         @Option(
             help: ArgumentHelp(
@@ -55,7 +55,9 @@ struct WorkerSubcommand: ParsableCommand {
         @Option(
             help: ArgumentHelp("The time until a killed worker's tasks are reassigned.", valueName: "time"))
         var ttl = DurationArgument(.seconds(15))
-        @Option(help: ArgumentHelp("The time from SIGTERM to SIGKILL.", valueName: "time"))
+        @Option(
+            help: ArgumentHelp(
+                "The time from SIGTERM to SIGKILL when a task's command is stopped.", valueName: "time"))
         var grace = DurationArgument(.seconds(5))
         @Argument(parsing: .postTerminator, help: "The command to run, after --.") var command: [String] = []
         @OptionGroup(title: "Connection") var connection: ClientOptions

@@ -21,7 +21,12 @@ struct DevPlan {
     init(nodes count: Int, port: Int, directory: String, extraArguments: [String]) throws(CommandFailure) {
         guard (1...9).contains(count) else { throw .usage("--nodes \(count): it must be from 1 to 9") }
         guard port > 0, port + count - 1 <= 65535 else {
-            throw .usage("--port \(port): \(count) ports from there on must lie between 1 and 65535")
+            throw .usage(
+                """
+                --port \(port): the nodes need \(count) consecutive ports starting at this one, all between \
+                1 and 65535
+                """
+            )
         }
         self.directory = directory
         self.extraArguments = extraArguments
@@ -63,7 +68,8 @@ struct DevPlan {
         return lock
     }
 
-    /// Returns the cluster recorded in the directory, after recording this one if there is none.
+    /// Returns the member list that is recorded in the data directory. If there is none yet, records this
+    /// cluster's member list first.
     private func readOrRecordCluster() throws(SystemError) -> String {
         let file = try Files.open(directory + "/cluster", .createOrUpdate)
         let existing = String(decoding: try file.read(at: 0, count: Int(try file.size())), as: UTF8.self)
@@ -79,7 +85,12 @@ struct DevPlan {
                 _ = try TCPListener(on: "127.0.0.1:\(node.port)")
             } catch {
                 throw CommandFailure(
-                    .failure, "port \(node.port) of \(node.name): \(error); choose others with --port")
+                    .failure,
+                    """
+                    cannot use port \(node.port) for node \(node.name): \(error); choose other ports with \
+                    --port
+                    """
+                )
             }
         }
     }

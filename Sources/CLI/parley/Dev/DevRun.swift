@@ -33,7 +33,8 @@ struct DevRun: ~Copyable {
     private var shownLeader = ""
     private var failure: CommandFailure?
 
-    /// Does not start any node. `signals` are those that stop the cluster.
+    /// Creates the cluster's state without starting any node. `signals` delivers the signals that stop the
+    /// cluster.
     init(plan: DevPlan, restarts: Bool, signals: consuming SignalSource, poller: consuming Poller) {
         self.plan = plan
         self.restarts = restarts
@@ -189,7 +190,8 @@ struct DevRun: ~Copyable {
         guard phase != .starting || line.isWarningOrError && line.level != nil else { return }
         switch line.event {
         case "leader":
-            // The node's transition log already reports a lost leader, with the reason.
+            // Print nothing when the leader is lost: the node logs a separate state transition for that, with
+            // the reason.
             guard let winner = line.leader else { return }
             let leader = "\(winner) \(line.term ?? 0)"
             guard leader != shownLeader else { return }
@@ -202,7 +204,7 @@ struct DevRun: ~Copyable {
         }
     }
 
-    /// Prints a timestamped line of this program between those of the nodes.
+    /// Prints a timestamped message from `parley dev` itself, among the nodes' log lines.
     private func printEvent(_ text: String) {
         let time = Clock.wallTime().rfc3339.dropFirst(11).dropLast(1)
         Terminal.printStatus("\(time)  \(text)")

@@ -69,7 +69,8 @@ struct Restore: ParsableCommand {
     var at: String?
     @Option(
         help: ArgumentHelp(
-            "The directory of the incremental files for --at. (default: the backup's)", valueName: "directory"
+            "The directory with the incremental backup files that --at needs. (default: the backup's)",
+            valueName: "directory"
         ))
     var changes: String?
     @OptionGroup(title: "Identity") var identity: Serve.Identity

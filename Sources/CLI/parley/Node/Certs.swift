@@ -35,7 +35,8 @@ struct Certs: ParsableCommand {
             valueName: "name=host,…"))
     var node: [String] = []
 
-    @Option(help: ArgumentHelp("A user; may be repeated.", valueName: "name"))
+    @Option(
+        help: ArgumentHelp("A user to create a client certificate for; may be repeated.", valueName: "name"))
     var client: [String] = []
 
     @Option(help: ArgumentHelp("The certificates' validity in days.", valueName: "number"))
@@ -74,7 +75,7 @@ struct Certs: ParsableCommand {
         }
     }
 
-    /// Certificates expire with their authority at the latest.
+    /// Checks the CA's expiry, because a certificate can't be valid for longer than its CA.
     private func checkExpiry(of authority: CertificateAuthority, in directory: String) throws(CommandFailure)
     {
         let remaining = authority.expiry.milliseconds - Clock.wallTime().milliseconds
@@ -88,8 +89,8 @@ struct Certs: ParsableCommand {
         guard daysLeft < days else { return }
         let unit = daysLeft == 1 ? "day" : "days"
         Terminal.write(
-            "parley: the authority \(directory)/ca.crt expires within \(daysLeft) \(unit), "
-                + "so the new certificates do too, instead of after \(days) days\n", to: STDERR_FILENO)
+            "parley: the authority \(directory)/ca.crt expires within \(daysLeft) \(unit); the new "
+                + "certificates will expire with it, instead of after \(days) days\n", to: STDERR_FILENO)
     }
 
     private func holders() throws(CommandFailure) -> [CertificateAuthority.Subject] {
@@ -107,7 +108,8 @@ struct Certs: ParsableCommand {
         }
         for name in client {
             guard Serve.isNodeName(name.replacing("@", with: "-")) else {
-                throw .usage("--client \"\(name)\": 1 to 63 letters, digits, or any of .-_@")
+                throw .usage(
+                    "--client \"\(name)\": the name must have 1 to 63 letters, digits, or any of .-_@")
             }
             holders.append(.client(name: name))
         }

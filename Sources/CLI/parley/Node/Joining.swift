@@ -14,9 +14,9 @@ extension Serve {
     struct Joining: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "If the data directory is empty, join the cluster of these nodes, or rejoin it as the "
-                    + "member of this name. Peers reach this node at its URL in --cluster, or else at "
-                    + "--advertise, or else at its listen address.",
+                "If the data directory is empty, join the cluster that these nodes belong to, or "
+                    + "rejoin it if a member already has this node's name. Peers reach this node at its "
+                    + "URL in --cluster, or else at --advertise, or else at its listen address.",
                 valueName: "url,…"))
         var join: String?
 
@@ -28,8 +28,8 @@ extension Serve {
 
         @Option(
             help: ArgumentHelp(
-                "The member to remove once this node is a voter, such as a dead machine. It may have "
-                    + "the same name.", valueName: "name"))
+                "The member to remove once this node is a voter, such as a dead machine. That member "
+                    + "may have the same name as this node.", valueName: "name"))
         var replace: String?
 
         enum Role: String, ExpressibleByArgument { case voter, learner }
@@ -92,12 +92,14 @@ extension Serve.Joining {
         for name in ["joining.parley", "joining"] { unlink(configuration.dataDirectory + "/" + name) }
     }
 
-    /// Requests membership. Rejections are stored under the idempotency key, so each attempt uses a new key.
-    /// A node that was interrupted after its admission replays the keys until it reaches the successful one.
+    /// Asks the cluster to add this node as a member. The cluster stores a rejection under the request's
+    /// idempotency key, so each attempt uses the next key in a fixed sequence. A node that was interrupted
+    /// after it was added repeats the sequence until it reaches the key that succeeded.
     private func requestMembership(
         _ body: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
     ) throws(CommandFailure) -> ParleyResponse {
-        // An earlier start may have used other flags.
+        // Include a hash of the request body in the key, because an earlier start of this node may have used
+        // other flags.
         let key = key + "-" + hexadecimal(fnv1a(body), digits: 16)
         var (number, waits) = (0, 0)
         while true {
@@ -117,7 +119,8 @@ extension Serve.Joining {
                 log.error(
                     "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
             }
-            // The nodes have just started, or are catching up.
+            // Retry `unsafe_membership`: the existing members may have just started, or may still be catching
+            // up.
             guard problem.code == "unsafe_membership", waits < 60 else {
                 throw CommandFailure(.refused(problem))
             }

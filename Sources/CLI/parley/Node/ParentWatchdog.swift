@@ -1,5 +1,6 @@
-// An orphaned child would keep its ports and locks. The parent holds the other end of the child's standard
-// input, which the kernel closes however the parent dies.
+// Stops a child node when its parent dies, because an orphaned node would keep its ports and file locks. The
+// parent holds the other end of the child's standard input, and the kernel closes that end however the parent
+// dies.
 
 import CLISupport
 import Glibc

@@ -25,8 +25,10 @@ struct RecoverCommand: ParsableCommand {
             directory of a running node, and prints a new token. The user is created if it is missing.
             """)
 
-    @Argument(help: "The remaining data directories.") var folders: [String]
-    @Option(help: ArgumentHelp("Write the most complete one to this backup file.", valueName: "file"))
+    @Argument(help: "The data directories of the surviving nodes.") var folders: [String]
+    @Option(
+        help: ArgumentHelp(
+            "Write the state of the most complete data directory to this backup file.", valueName: "file"))
     var backup: String?
     @Option(
         help: ArgumentHelp(
@@ -39,7 +41,11 @@ struct RecoverCommand: ParsableCommand {
         if let administrator {
             guard folders.count == 1, backup == nil else {
                 throw CommandFailure.usage(
-                    "--administrator takes one data directory, of a node that runs here")
+                    """
+                    --administrator takes one data directory, which must belong to a node that is running on \
+                    this machine
+                    """
+                )
             }
             return try connection.recoverAdministrator(administrator, dataDirectory: folders[0])
         }
@@ -54,7 +60,7 @@ struct RecoverCommand: ParsableCommand {
                     + (exclusion.map { "; not counted: \($0)" } ?? ""))
         }
         let best = found[assessment.best]
-        printStatus("\(best.node) has the most. \(assessment.verdict)")
+        printStatus("\(best.node) has the most complete data. \(assessment.verdict)")
         if assessment.isComplete {
             printStatus("This assumes that each directory is as its node left it, and not an earlier copy.")
         }

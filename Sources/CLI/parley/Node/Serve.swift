@@ -58,8 +58,8 @@ struct Serve: ParsableCommand, LogsWarnings {
         @Option(
             help: ArgumentHelp(
                 """
-                The URL that all nodes give to clients for this node; peers use the one in --cluster. \
-                (default: the URL in --cluster)
+                The URL at which clients can reach this node, as all nodes report it. Peers use the URL in \
+                --cluster. (default: the URL in --cluster)
                 """,
                 valueName: "url"))
         var advertise: String?
@@ -85,14 +85,16 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "A file with 32 hexadecimal digits (openssl rand -hex 16), the same on all nodes. It "
-                    + "authenticates them and encrypts their datagrams. (default: none)", valueName: "file"))
+                "A file with the cluster key: 32 hexadecimal digits (openssl rand -hex 16), the same "
+                    + "on all nodes. The key authenticates the nodes to each other and encrypts their "
+                    + "datagrams. (default: none)", valueName: "file"))
         var clusterKeyFile: String?
 
         @Option(
             help: ArgumentHelp(
-                "The highest format level that the cluster may enable, so that it can be downgraded to "
-                    + "an earlier release: 1 for 0.1.0. (default: \(FormatLevel.newest), the newest)",
+                "The highest data format version (level) that the cluster may enable. Limit it to keep "
+                    + "a downgrade to an earlier release possible; release 0.1.0 needs level 1. (default: "
+                    + "\(FormatLevel.newest), the newest)",
                 valueName: "level"))
         var maxLevel: UInt16?
     }
@@ -111,7 +113,10 @@ struct Serve: ParsableCommand, LogsWarnings {
 
         @Option(
             help: ArgumentHelp(
-                "Write a snapshot when the log since the last one has grown by this. (default: 64MiB)",
+                """
+                Write a snapshot when the log has grown by this size since the last snapshot. (default: \
+                64MiB)
+                """,
                 valueName: "size"))
         var snapshotLogSize: ByteSize?
     }
@@ -236,7 +241,8 @@ struct Serve: ParsableCommand, LogsWarnings {
         if exitsWithStdin { try ParentWatchdog.watchStandardInput() }
         let log = Logger(label: "parley")
         if let warning = restrictDataDirectory(configuration.dataDirectory) { warnings.append(warning) }
-        // At every log level: an ignored setting may leave the node unprotected.
+        // Log these warnings whatever the log level is, because an ignored setting may leave the node
+        // unprotected.
         var unfiltered = log
         unfiltered.logLevel = .warning
         for text in warnings { unfiltered.info(.warning(text)) }
@@ -249,7 +255,8 @@ struct Serve: ParsableCommand, LogsWarnings {
                 log.info($0)
             }
             _ = lines.flush(within: .seconds(1))
-            // Exit handlers would tear down libraries that the remaining thread still uses.
+            // Skip the exit handlers: they would tear down libraries that a thread which is still running
+            // uses.
             if exit == .interrupted { _exit(0) }
         } catch {
             // If the log is blocked, writing the error message would block forever too.
@@ -265,7 +272,7 @@ struct Serve: ParsableCommand, LogsWarnings {
 }
 
 extension Logger.Level: @retroactive ExpressibleByArgument {
-    /// Accepts any case, and the names that other programs use.
+    /// Parses a log level case-insensitively, and also accepts the level names that other programs use.
     public init?(argument: String) {
         let name = argument.lowercased()
         let aliases = ["warn": "warning", "err": "error", "crit": "critical", "fatal": "critical"]
@@ -274,7 +281,7 @@ extension Logger.Level: @retroactive ExpressibleByArgument {
 }
 
 extension LogFormat: ExpressibleByArgument {
-    /// Accepts any case.
+    /// Parses a log format case-insensitively.
     public init?(argument: String) { self.init(rawValue: argument.lowercased()) }
 }
 
@@ -293,7 +300,7 @@ extension Logger {
         case .leader(nil, let term):
             info("no leader", metadata: ["event": "leader", "term": "\(term)"])
         case .level(let level):
-            info("formats of level \(level) are used from now on", metadata: ["event": "level"])
+            info("the cluster now uses data format level \(level)", metadata: ["event": "level"])
         case .notice(let text):
             info("\(text)", metadata: ["event": "notice"])
         case .warning(let text):

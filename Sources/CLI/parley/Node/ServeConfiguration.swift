@@ -18,7 +18,9 @@ extension Serve.Identity {
     ) throws(CommandFailure) -> NodeConfiguration {
         let name = try required(environment.value(name, "PARLEY_NAME"), "--name", "PARLEY_NAME")
         guard Serve.isNodeName(name) else {
-            throw .usage("--name \"\(name)\": 1 to 63 letters, digits, dots, hyphens or underscores")
+            throw .usage(
+                "--name \"\(name)\": the name must have 1 to 63 letters, digits, dots, hyphens or underscores"
+            )
         }
         let listen = try environment.value(listen, "PARLEY_LISTEN") ?? "127.0.0.1:7071"
         guard let address = SocketAddress.split(listen) else {
@@ -39,7 +41,8 @@ extension Serve.Identity {
                     "--cluster names \(names), but this node's --name is \(name); a node that is not listed "
                         + "needs --join")
             }
-            // The node has the same flags as the initial members, any of which can admit it.
+            // This node is not in `--cluster`, but the members listed there can add it, so also try to join
+            // through them.
             joinURLs += members.map(\.url).filter { !joinURLs.contains($0) }
             (list, members) = (nil, try Serve.members(singleMember))
         }
@@ -50,7 +53,8 @@ extension Serve.Identity {
         var configuration = NodeConfiguration(
             name: name, listen: listen, dataDirectory: directory, members: members)
         configuration.joinURLs = joinURLs
-        // A node that rejoins needs no token, so one that can't be read is an error only at its admission.
+        // Ignore an unreadable token here, because a rejoining node needs none. A new node fails later, when
+        // it asks to be added.
         configuration.joinAuthorization = { [url = members.first?.url] in
             try? environment.endpoints(url).first?.credentials.first?.value
         }
@@ -132,7 +136,8 @@ extension Serve.LogSettings {
 }
 
 extension TLSFiles {
-    /// A joining node connects as a client, and clients read their TLS files from the environment.
+    /// Copies the TLS file paths into environment variables. A joining node connects as a client, and clients
+    /// read their TLS files from the environment.
     func exportToEnvironment() {
         if let authorities = authorities ?? clientAuthorities { setenv("PARLEY_CA", authorities, 0) }
         setenv("PARLEY_CLIENT_CERT", certificate, 0)

@@ -8,12 +8,13 @@ extension Serve {
         for variable in CommandOption.all(of: Self.self).map(\.variable) {
             guard let text = environment.verbatim(variable) else { continue }
             if text.isEmpty {
-                // A template with a missing value must not silently drop client certificates or the cluster.
+                // Warn about an empty variable: a deployment template with a missing value could otherwise
+                // silently disable client certificate checks or drop the member list.
                 warnings.append("the environment variable \(variable) is empty and counts as not set")
             } else if text.trimmingWhitespace() != text {
                 warnings.append(
-                    "the environment variable \(variable) begins or ends with white space or a line end, "
-                        + "which counts as part of a name or path")
+                    "the environment variable \(variable) begins or ends with white space or a line "
+                        + "end, which is kept as part of the name or path")
             }
         }
         let namesHosts = !http.allowHost.isEmpty || environment["PARLEY_ALLOW_HOST"] != nil

@@ -61,7 +61,8 @@ struct DigestCoordinator: Sendable {
     func deadline(at now: Instant) -> Instant {
         if let running { return running.nextPoll }
         if isRequested { return endedAt + Self.requestDelay }
-        // After the shorter interval, the next round depends on log growth, which is polled.
+        // Once the shorter interval has passed, the next round starts when the log grows, so check for that
+        // periodically.
         let due = endedAt + interval(isIdle: false)
         return due > now ? due : now + minInterval
     }
@@ -104,7 +105,8 @@ struct DigestCoordinator: Sendable {
         return .poll(current.round, awaited.map(\.report.node))
     }
 
-    /// No replica can have applied more than the leader's last entry, and the poll is sent before later ones.
+    /// Starts a round at the leader's last log index. No replica can have applied entries beyond that index,
+    /// and the poll is sent before any later entries.
     private mutating func begin(
         at now: Instant, _ lastIndex: LogIndex, _ configuration: Configuration
     ) -> Action {
@@ -149,8 +151,8 @@ struct DigestCoordinator: Sendable {
         return comparison
     }
 
-    /// The digest that a quorum of the voters has, and more than half of all replicas that reported one. The
-    /// second condition keeps a single voter from overruling its learner.
+    /// Returns the majority digest: one reported by a quorum of the voters and by more than half of all
+    /// replicas that reported a digest. The second condition keeps a sole voter from overruling its learner.
     static func majority(of reports: [DigestReport], in configuration: Configuration) -> UInt64? {
         let digests = reports.compactMap(\.countedDigest)
         return digests.first { digest in

@@ -23,11 +23,12 @@ public struct ConsistencyState: Sendable {
 
     /// The latest known round.
     public fileprivate(set) var round = DigestRound.zero
-    /// A mismatch in which no digest had a majority, until the same replicas are compared again.
+    /// The last comparison that found a mismatch but no majority digest. It is kept until the same replicas
+    /// are compared again.
     public fileprivate(set) var undecided: DigestComparison?
     /// When this replica's digest was last compared with another one's.
     public fileprivate(set) var comparedAt: Instant?
-    /// The number of such comparisons.
+    /// The number of times that this replica's digest was compared with another replica's.
     public fileprivate(set) var comparisons: UInt64 = 0
 
     /// When ``Node/advanceConsistency(_:_:)`` is due.
@@ -42,7 +43,8 @@ public struct ConsistencyState: Sendable {
     /// loaded.
     fileprivate var wantedAfter: DigestRound? = .zero
     fileprivate var nextRequest = Instant.zero
-    /// Exists on the leader. An array keeps it out of line, since nodes are copied.
+    /// The coordinator, present only on the leader. It is stored in an array to keep it on the heap, because
+    /// `Node` values are copied.
     fileprivate var coordinator: [DigestCoordinator] = []
 
     init(isEnabled: Bool) { deadline = isEnabled ? .zero : .never }
@@ -129,7 +131,8 @@ extension Node {
             case .poll(let round, let nodes):
                 for node in nodes { route(.poll(round), to: node, now, wall) }
             case .publish(let comparison):
-                // Its own result comes last, because that may end its leadership.
+                // The leader handles the result last, after sending it to the others, because handling it may
+                // end its leadership.
                 for report in comparison.reports where report.node != localID {
                     route(.result(comparison), to: report.node, now, wall)
                 }
@@ -207,7 +210,8 @@ extension Node {
         report(now, wall)
     }
 
-    /// A snapshot is about to replace the state, and needs the memory of the frozen copy.
+    /// Aborts hashing, because a snapshot is about to replace the state and needs the memory held by the copy
+    /// being hashed.
     mutating func abortHashing() {
         guard consistency.status == .hashing else { return }
         stopHashing()
@@ -216,8 +220,8 @@ extension Node {
 
     private mutating func conclude(_ comparison: DigestComparison, _ now: Instant, _ wall: WallTime) {
         guard comparison.round >= consistency.round, comparison.round > consistency.ended else { return }
-        // The table may contain the digest of this node's previous process, whose data has since been
-        // replaced.
+        // The result may list a digest from before this node restarted, and the node's data may have been
+        // replaced since.
         let listed = comparison.reports.first { $0.node == localID }?.digest
         let participated =
             comparison.round == consistency.round && listed.map { consistency.status == .digest($0) } == true

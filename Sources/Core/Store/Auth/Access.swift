@@ -36,7 +36,7 @@ public struct AccessUser: Sendable, Equatable {
     public package(set) var roles: [String] = []
     /// A number that changes whenever the password changes.
     public package(set) var passwordVersion: UInt64 = 0
-    /// The log time at which the user was created.
+    /// The time at which the user was created, taken from the leader's timestamp on the log entry.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
     /// Whether the user has the `admin` role.
@@ -78,7 +78,7 @@ public struct AccessToken: Sendable, Equatable {
     public package(set) var expiresAt: WallTime?
     /// Whether a login created the token. Changing the password revokes such tokens.
     public package(set) var isLogin = false
-    /// The log time at which the token was created.
+    /// The time at which the token was created, taken from the leader's timestamp on the log entry.
     public package(set) var createdAt = WallTime(milliseconds: 0)
 
     /// Whether the token has all of its user's permissions.
@@ -142,8 +142,9 @@ public struct Access: Sendable {
             }
     }
 
-    /// A principal's permissions; nil if it is unknown or has expired. Commands are applied by the rules of
-    /// the agreed `level`; everything else uses the newest.
+    /// Returns a principal's permissions, or nil if the principal is unknown or its token has expired. When
+    /// applying a command, pass the cluster's agreed format level as `level`. All other callers use the rules
+    /// of the newest level.
     public func permissions(
         of principal: Principal, at time: WallTime, level: FormatLevel = .newest
     ) -> Permissions? {
@@ -225,8 +226,8 @@ public struct Permissions: Sendable, Equatable {
         }
     }
 
-    /// Returns whether permissions on other resources imply access to some leases, namely those that the
-    /// resources are attached to.
+    /// Returns whether the principal's permissions on other resources, such as locks, imply access to the
+    /// leases that those resources are attached to.
     private func includesLeases(_ permission: Permission) -> Bool {
         guard permission == .read || permission == .acquire,
             !denies(permission, .leases, Lease.generatedPrefix)
@@ -237,9 +238,10 @@ public struct Permissions: Sendable, Equatable {
             || permission == .read && allows(.read, .kv, .some)
     }
 
-    /// Whether a grant covers a lease whichever user owns it. To use a lease, the grant must name it:
-    /// `leases` and `leases:l-*` only say that a user may have leases. To read it, `read` is enough, unless
-    /// it is only implied by `acquire`.
+    /// Returns whether a grant gives access to a lease even if another user owns it. To use such a lease, the
+    /// grant must name it: the patterns `leases` and `leases:l-*` only allow a user to have its own leases.
+    /// To read the lease, any matching grant of `read`, `watch` or `admin` is enough, but a grant of
+    /// `acquire` alone must name it too.
     func sharesLease(_ id: String, for permission: Permission) -> Bool {
         grants.contains { grant in
             guard !grant.isDenial, grant.applies(permission, .leases), grant.names.contains(id.utf8) else {

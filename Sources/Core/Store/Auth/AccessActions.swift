@@ -23,8 +23,8 @@ extension Limits {
     package static let tokensPerUser = 1_000
 }
 
-/// An action on access control. Releases below ``FormatLevel/users`` know neither these actions nor their
-/// rows.
+/// An action that changes access control. Releases older than ``FormatLevel/users`` cannot decode these
+/// actions or the rows that they write.
 package protocol AccessAction: Action where Output == AccessChange {}
 
 extension AccessAction {
@@ -49,7 +49,7 @@ package struct AccessChange: ActionResult, FieldCodable {
 /// The parameters of a token to create.
 package struct NewToken: FieldCodable, Equatable {
     package var id = "", digest = Redacted([]), name = ""
-    /// In milliseconds. Nil means that the token never expires.
+    /// The token's time to live in milliseconds, or nil if the token never expires.
     package var timeToLive: Int64?
     package var roles: [String]?, scope: Grant?, isLogin = false
     package init() {}
@@ -244,7 +244,8 @@ package struct CreateToken: AccessAction {
         var new = token
         if let parent { try new.restrict(to: parent, at: state.lastTime) }
         let created = try state.createToken(new, for: user)
-        // A token without an expiry must be able to create its own replacement.
+        // Link the new token to its parent only if the parent expires. A non-expiring token must be able to
+        // create a replacement that survives its own revocation.
         if let parent, parent.expiresAt != nil { state.setParent(parent.id, ofToken: token.id) }
         state.recordAccessChange()
         return created
@@ -259,7 +260,8 @@ extension NewToken {
             timeToLive = min(timeToLive ?? .max, end.milliseconds - time.milliseconds)
         }
         if let inherited = parent.roles, inherited != [AccessRole.administrator] {
-            // Leaving out a role could leave out a denial.
+            // Require exactly the parent's roles: dropping a role that contains a deny rule would give the
+            // new token more access.
             guard Set(roles ?? inherited) == Set(inherited) else { throw denied }
             roles = inherited
         }
@@ -324,7 +326,7 @@ extension Keyspace {
     {
         guard hasCapacity else { throw .coordination(.full) }
         let count = access.tokens.count
-        // Purge expired tokens only occasionally, because it scans all tokens.
+        // Purge expired tokens only occasionally, because a purge scans all tokens.
         if count >= 64, count & (count - 1) == 0 || count >= Limits.tokens {
             let time = lastTime
             removeTokens { $0.expiresAt.map { $0 <= time } ?? false }

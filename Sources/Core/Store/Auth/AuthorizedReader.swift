@@ -1,7 +1,7 @@
 import Primitives
 
-// Reads on behalf of a principal use a copy of the state that hides the keys it may not read. This covers
-// listings, diffs, NDJSON pages and the initial state of a watch alike.
+// A read on behalf of a principal uses a copy of the state that hides the keys that the principal may not
+// read. The same filter therefore applies to listings, diffs, NDJSON pages and the initial state of a watch.
 
 /// The principal on whose behalf a copy of the state is read.
 struct AuthorizedReader: Sendable {
@@ -60,7 +60,8 @@ extension Keyspace {
         coordination.resources(.role, after: cursor, limit: limit)
     }
 
-    /// Returns unexpired tokens in id order: the reader's own, or all if it has `read` on `auth`.
+    /// Returns unexpired tokens in id order. The caller sees only its own tokens, unless it has the `read`
+    /// permission on `auth`.
     package func tokens(after cursor: String?, limit: Int) -> [AccessToken] {
         let seesAll = allowsReader(RequiredPermission(.read, .auth))
         var tokens: [AccessToken] = []

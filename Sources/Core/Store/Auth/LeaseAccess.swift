@@ -1,18 +1,18 @@
 import Primitives
 
-// Which user may read, renew and revoke a lease, or attach something to it. Generated ids are a counter, so
-// an id alone proves nothing.
+// Decides which users may read, renew or revoke a lease, or attach something to it. Generated lease ids are
+// sequential and easy to guess, so knowing an id does not authorize a caller.
 
 extension Limits {
-    /// Authorization checks at most this many of a lease's holds and keys, except when revoking it. The
-    /// replicated state depends on this value.
+    /// The maximum number of a lease's keys, and of its held resources (such as locks), that authorization
+    /// checks. Revoking a lease checks all of them. Changing this value would make replicas diverge.
     fileprivate static let sampledLeaseContents = 64
     /// The maximum number of unreadable leases that one page of a listing skips.
     fileprivate static let scannedLeases = 10_000
 }
 
 extension ResourceKind {
-    /// The resources that are held under a lease.
+    /// The kinds of resource that a client holds only while its lease is alive.
     static let leased: [ResourceKind] = [
         .locks, .elections, .semaphores, .barriers, .groups, .workers, .participants,
     ]
@@ -28,7 +28,8 @@ extension Lease {
 extension RowKey {
     fileprivate init(ownerOfWaiter row: RowKey) { self.init(bytes: RowKey(.waiterOwner).bytes + row.bytes) }
 
-    /// Returns the permission required on the resource that this row holds under a lease.
+    /// Returns the permission required on the leased resource, such as a lock or a worker registration, that
+    /// this row represents.
     fileprivate func permissionForHold(_ permission: Permission) -> RequiredPermission {
         let name = String(decoding: bytes.dropFirst().prefix { $0 != 0 }, as: UTF8.self)
         switch kind {
@@ -39,7 +40,9 @@ extension RowKey {
         case .groupMember: return RequiredPermission(permission, .groups, name).concealed
         case .worker: return RequiredPermission(permission, .workers, name).concealed
         case .participant: return RequiredPermission(permission, .participants, name).concealed
-        default: preconditionFailure("the row is not a hold under a lease: \(self)")
+        default:
+            preconditionFailure(
+                "expected the row of a resource held under a lease, such as a lock, but got row \(self)")
         }
     }
 }
@@ -99,7 +102,8 @@ extension Keyspace {
             holds.map { $0.permissionForHold(permission) }
             + requiredPermissions(to: permission, keysOfLease: id)
         if isOwn { return lease.isPrivate ? contents : [GrantLease().permission(for: authorizer)] + contents }
-        // Otherwise, a lease that was created for one resource counts as part of that resource.
+        // If the caller does not own the lease, permissions on the attached keys and resources can still give
+        // access to it.
         let followsContents =
             lease.isPrivate ? owner == nil || permission == .read : owner == nil && !holds.isEmpty
         return followsContents && !contents.isEmpty && contents.allSatisfy(authorizer.allows)
@@ -118,8 +122,8 @@ extension Keyspace {
         return needs
     }
 
-    /// The permissions that a caller lacks to end the keys and holds under a lease, including those that
-    /// other users attached.
+    /// Returns the permissions that the caller lacks to delete the keys and release the resources attached to
+    /// a lease, including those that other users attached.
     func missingPermissions(toEndContentsOf id: String, by authorizer: Authorizer) -> [RequiredPermission] {
         var needs: [RequiredPermission] = []
         // A lease can have many keys, so stop at the first forbidden one.
@@ -147,8 +151,8 @@ extension Keyspace {
         }
     }
 
-    /// Returns a lease as the reader may see it. Its name and metadata often reveal the resources that it
-    /// holds, so they are omitted unless the reader may read those.
+    /// Returns a lease as the caller may see it. A lease's name and metadata often reveal which resources are
+    /// attached to it, so both are omitted unless the caller may read those resources.
     package func redacted(_ lease: Lease) -> Lease {
         guard let authorizer = authorizedReader?.authorizer else { return lease }
         let holds = holds(ofLease: lease.id, limit: Limits.sampledLeaseContents)

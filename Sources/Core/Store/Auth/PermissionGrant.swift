@@ -22,7 +22,7 @@ public enum ResourceKind: UInt8, StringEnumValue {
     case participants = 13
     /// Events, named by their topic.
     case events = 14
-    /// The outcomes of other users' requests.
+    /// The results of requests that other users sent.
     case requests = 15
     /// Nodes, leadership, members, history and backups.
     case cluster = 16
@@ -48,7 +48,7 @@ public enum Permission: UInt8, StringEnumValue {
     case watch = 3
     /// Acquire locks, receive messages and claim tasks.
     case acquire = 4
-    /// All other permissions.
+    /// Administer resources. Implies all other permissions.
     case admin = 5
 
     /// This permission and those that it implies. For example, `watch` implies `read`.

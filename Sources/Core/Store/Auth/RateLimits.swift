@@ -4,8 +4,8 @@ package import Primitives
 
 /// A user's limits on each node. Nil means unlimited.
 public struct RateLimits: Sendable, Equatable {
-    /// The name whose limits apply to each user without its own, and to each address that sends
-    /// unauthenticated requests.
+    /// The special user name for the default limits. They apply to each user that has no limits of its own,
+    /// and to each address that sends unauthenticated requests.
     public static let defaultUser = "*"
 
     /// The user that the limits apply to.

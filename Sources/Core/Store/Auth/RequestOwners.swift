@@ -1,10 +1,12 @@
 package import Primitives
 
-// A request id is a time and a counter, so it can be guessed. The id of a user's request therefore carries a
-// hash of the user's name, which every node can check without storing anything.
+// A request id consists of a time and a counter, so it can be guessed. To keep users from looking up each
+// other's requests, the id also contains a hash of the user's name. Every node can check that hash without
+// storing anything.
 
 extension RequestID {
-    /// Returns the bits that identify a user. The replicated state depends on this function.
+    /// Returns the hash of a user name that is embedded in request ids. Changing this function would make
+    /// replicas diverge.
     static func tag(of user: String) -> UInt64 {
         (fnv1a(user.utf8) &* 0x9e37_79b9_7f4a_7c15) & 0xffff_ffff_0000_0000
     }

@@ -7,11 +7,11 @@ public import Primitives
 /// A permission that the caller needs for a request.
 package struct RequiredPermission: Sendable, Equatable {
     package let permission: Permission, kind: ResourceKind, scope: ResourceScope
-    /// Whether the name comes from the state instead of the request.
+    /// Whether the resource name was looked up in the state instead of being supplied in the request.
     private(set) var isConcealed = false
 
-    /// The same requirement for a name that the caller did not supply. A denial shows that name only to a
-    /// caller that may read the resource.
+    /// A copy of this requirement, marked as having a resource name that the caller did not supply. A
+    /// permission error reveals such a name only if the caller may read the resource.
     package var concealed: RequiredPermission {
         var requirement = self
         requirement.isConcealed = true
@@ -47,9 +47,10 @@ package struct RequiredPermission: Sendable, Equatable {
 /// Checks requests against a principal's permissions at one log position.
 package struct Authorizer: Sendable {
     let principal: Principal
-    /// Nil if the principal is unknown.
+    /// The principal's permissions, or nil if the principal is unknown.
     let permissions: Permissions?
-    /// False while commands are applied by the rules from before ``FormatLevel/owners``.
+    /// Whether ownership, such as that of leases, is checked. False while commands are applied at a format
+    /// level below ``FormatLevel/owners``.
     let checksOwners: Bool
 
     var isKnown: Bool { if case .some = permissions { true } else { false } }
@@ -70,9 +71,9 @@ package struct Authorizer: Sendable {
         } catch { return error }
     }
 
-    /// Nodes look up topics, inboxes and kinds as strings, and canonically equivalent strings compare equal,
-    /// so a denial must cover those too. Do not use this when applying commands: Unicode tables vary by
-    /// release.
+    /// Also checks deny rules against Unicode-equivalent spellings of the name. Nodes look up topics, inboxes
+    /// and task kinds as Swift strings, which treat such spellings as equal. Do not call this when applying
+    /// commands: Unicode tables vary by release.
     private func requireForEquivalentNames(_ requirement: RequiredPermission) throws(AccessRejection) {
         guard case .name(let name) = requirement.scope, !requirement.isConcealed,
             permissions?.deniesEquivalent(of: name, requirement.permission, requirement.kind) == true
@@ -80,8 +81,8 @@ package struct Authorizer: Sendable {
         throw .denied(user: principal.user, requirement.permission, requirement.kind, name: name)
     }
 
-    /// Returns whether the caller may read a resource's history. A lease's owner is deleted with the lease,
-    /// so this requires a permission that does not depend on the owner.
+    /// Returns whether the caller may read a resource's past state transitions. The record of a lease's owner
+    /// is deleted with the lease, so for leases this requires a permission that does not depend on ownership.
     package func allowsHistory(_ requirement: RequiredPermission) -> Bool {
         guard requirement.kind == .leases, case .name(let id) = requirement.scope else {
             return allows(requirement)
@@ -242,12 +243,12 @@ extension Keyspace {
         }
     }
 
-    /// Returns nil if the command needs no authentication.
+    /// Returns the permissions that a coordination command requires, or nil if it needs no authentication.
     private func requiredPermissions(of command: CoordinationCommand, by authorizer: Authorizer)
         -> [RequiredPermission]?
     {
         switch command {
-        // Only nodes propose these.
+        // Only nodes propose these commands; clients cannot send them.
         case .timers, .agree, .abandon: nil
         case .history: [RequiredPermission(.admin, .cluster)]
         case .cancel(.id(let id)):
@@ -292,7 +293,8 @@ extension Operation {
         return type(of: action.value).minLevel
     }
 
-    /// Returns the operation with any idempotency key that it cancels scoped to the principal's user.
+    /// If the operation cancels a request by idempotency key, returns it with that key scoped to the
+    /// principal's user. Other operations are returned unchanged.
     public func scoped(by principal: Principal) -> Operation {
         guard case .coordinate(.cancel(.key(let key, _))) = self else { return self }
         return .coordinate(.cancel(.key(key, principal: principal.user)))

@@ -10,7 +10,8 @@ package final class ResolvedPrincipal: Sendable {
     package let expiresAt: WallTime?
     /// The `Access.version` at which the permissions were resolved.
     package let version: UInt64
-    /// Changes whenever the password changes. Nil if a token authenticated the principal.
+    /// The version of the user's password, which changes with the password. Nil if a token authenticated the
+    /// principal.
     package let passwordVersion: UInt64?
 
     /// The bits that identify the user in request ids.

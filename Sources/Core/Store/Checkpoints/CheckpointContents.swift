@@ -26,7 +26,8 @@ struct CheckpointContents: Sendable {
     /// are immutable: see `Record`.
     nonisolated(unsafe) private var history: [Record] = []
     private var historyBytes = 0
-    /// The items whose latest change is still retained, in key order. These records are immutable too.
+    /// The current records of the keys whose latest change has not been compacted, in key order. Sharing them
+    /// is safe because records are immutable.
     nonisolated(unsafe) private var changedItems: [Record] = []
     private var changeCount = 0
     private var times: [(revision: UInt64, time: Int64, count: Int)] = []
@@ -147,7 +148,8 @@ struct CheckpointContents: Sendable {
 
     // MARK: Building the keyspace
 
-    /// A retained change: an event that has no time yet. `self` keeps the referenced records alive.
+    /// A change that has not been compacted, before its timestamp is known. The enclosing
+    /// `CheckpointContents` keeps the referenced records alive.
     @unsafe private struct Change {
         let revision: UInt64
         let record: Unmanaged<Record>

@@ -10,15 +10,15 @@ public struct CheckpointHeader: Sendable, Equatable {
     public var group: GroupID
     /// The index of the last log entry that the checkpoint includes.
     public var index: LogIndex
-    /// The term of that entry.
+    /// The term of the last log entry that the checkpoint includes.
     public var term: Term
-    /// The configuration at that entry, opaque to the store.
+    /// The Raft configuration as of the last included log entry. It is opaque to the store.
     public var configuration: [UInt8]
     /// The store's revision.
     public var revision: Revision
     /// The store's compact revision.
     public var compactRevision: Revision
-    /// The store's log time.
+    /// The latest leader timestamp of any command that the checkpoint includes.
     public var lastTime: WallTime
 }
 
@@ -40,7 +40,7 @@ enum CheckpointFormat {
     /// The oldest version that can still be read. It had no leases and no coordination rows.
     static let oldestVersion: UInt32 = 1
     static let frameSize = 12
-    /// The target block size in bytes. A block ends after the record that reaches it.
+    /// The target block size in bytes. A block ends after the first record that brings it to this size.
     static let blockSize = 256 << 10
     /// The number of request records per block.
     static let requestsPerBlock = 8_192

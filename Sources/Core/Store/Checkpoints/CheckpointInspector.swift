@@ -57,7 +57,7 @@ public struct CheckpointInspector: Sendable {
         }
         blockOffset = count - header.count
         guard lastKind != CheckpointFormat.Kind.footer.rawValue else {
-            throw .corrupt(offset: blockOffset, reason: "bytes after the footer")
+            throw .corrupt(offset: blockOffset, reason: "unexpected bytes after the checkpoint's footer")
         }
         remaining = Int(Self.number(header[0..<4]))
         guard remaining <= CheckpointFormat.maxBlockSize else {

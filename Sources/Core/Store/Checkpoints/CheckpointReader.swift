@@ -54,7 +54,9 @@ public struct CheckpointReader: Sendable {
     /// incomplete.
     private mutating func readBlock(at position: Int) throws(CheckpointError) -> Int? {
         let offset = verifiedBytes == 0 ? position : verifiedBytes
-        if lastKind == .footer { throw .corrupt(offset: offset, reason: "bytes after the footer") }
+        if lastKind == .footer {
+            throw .corrupt(offset: offset, reason: "unexpected bytes after the checkpoint's footer")
+        }
         let whole = buffer  // Shares the storage, so that the closure may mutate `self`.
         let result: Result<Int?, CheckpointError> = unsafe whole.withUnsafeBytes { bytes in
             Result { () throws(CheckpointError) in
@@ -74,7 +76,7 @@ public struct CheckpointReader: Sendable {
                 guard isIntact else { throw .corrupt(offset: offset, reason: "checksum") }
                 guard unsafe frame[5] == 0, unsafe frame[6] == 0, unsafe frame[7] == 0,
                     let kind = unsafe CheckpointFormat.Kind(rawValue: frame[4]), follows(kind)
-                else { throw .corrupt(offset: offset, reason: "block kind") }
+                else { throw .corrupt(offset: offset, reason: "the block's kind is unknown or out of order") }
                 try unsafe parse(kind, payload, file: file, offset: offset)
                 lastKind = kind
                 return CheckpointFormat.frameSize + length

@@ -17,7 +17,8 @@ public struct CheckpointWriter: Sendable {
     /// The number of request records written.
     private var requestCount = 0
 
-    /// Starts a checkpoint of `keyspace`; `configuration` is the one at its applied index, and opaque.
+    /// Starts a checkpoint of `keyspace`. `configuration` is the encoded Raft configuration at the keyspace's
+    /// applied index; the store does not interpret it.
     public init(
         _ keyspace: Keyspace, cluster: ClusterID, group: GroupID = .first, configuration: [UInt8] = []
     ) {

@@ -1,12 +1,13 @@
 import Primitives
 
-/// Hashes a frozen keyspace in small steps.
+/// Hashes an immutable copy of the keyspace in small steps.
 ///
-/// It hashes the bytes of the state's checkpoint. So it covers exactly what survives a restart or a snapshot,
-/// including rows added later, and nothing that is local to a replica. Nodes of different releases compare
-/// the results: any change to those bytes, even to the size of blocks, needs a new format level.
+/// The input of the hash is the keyspace's checkpoint encoding. The hash therefore covers exactly the data
+/// that survives a restart or a snapshot, including kinds of rows that later releases add, and nothing that
+/// is local to a replica. Nodes of different releases compare their hashes, so any change to the encoding,
+/// even to the block size, needs a new format level.
 public struct KeyspaceHasher: Sendable {
-    /// Nil once the keyspace has been passed to the writer.
+    /// The keyspace to hash, or nil once it has been passed to the checkpoint writer.
     private var keyspace: Keyspace?
     private var writer: CheckpointWriter?
     private var hash = WordHash()
@@ -21,7 +22,8 @@ public struct KeyspaceHasher: Sendable {
             return nil
         }
         if let keyspace = keyspace.take() {
-            // A checkpoint recomputes these counters, but they decide what is compacted and rejected.
+            // Hash these size counters too. They are not stored in a checkpoint, but they determine what is
+            // compacted and which commands are rejected.
             for count in [keyspace.logicalBytes, keyspace.historyBytes, keyspace.coordination.byteCount] {
                 hash.add(UInt64(truncatingIfNeeded: count))
             }
@@ -45,7 +47,7 @@ public struct KeyspaceHasher: Sendable {
 }
 
 extension Keyspace {
-    /// Adds a row that no command wrote and none reads, so that tests can make a replica diverge.
+    /// Adds a row that commands never write or read, so that tests can make a replica diverge.
     package mutating func injectDivergence(_ value: UInt8) {
         coordination.set(RowKey(.lockToken, UInt64.max), bytes: [value])
     }

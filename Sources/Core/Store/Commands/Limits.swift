@@ -9,13 +9,13 @@ public struct Limits: Sendable, Equatable {
     public var historyAge: Int64 = 300_000
     /// The maximum size of superseded versions in bytes. It overrides the other history limits.
     public var historyBytes: Int = 256 << 20
-    /// Each command performs at least this many steps of pending compaction, plus twice the number that it
-    /// added.
+    /// The minimum number of pending compaction steps that each command performs. A command performs two more
+    /// for each change that it makes.
     public var stepsPerCommand: Int = 4
     /// The maximum number of compaction steps per command.
     public var maximumStepsPerCommand: Int = 1024
-    /// A range deletion with more keys than this adds them to the history later, in batches of this size. The
-    /// replicated state does not depend on this value.
+    /// If a range deletion removes more keys than this, the deletions are added to the revision history
+    /// later, in batches of this size. The replicated state does not depend on this value.
     public var deletionBatchSize: Int = 4_096
 
     /// Creates the default limits.
@@ -29,14 +29,15 @@ public struct Limits: Sendable, Equatable {
     public static let batchCount = 65_536
     /// The maximum number of stored outcomes of requests with idempotency keys. The oldest are evicted first.
     public static let outcomeCount = 1_000_000
-    /// The maximum total size of those outcomes: 256 MiB. The oldest are evicted first.
+    /// The maximum total size of the stored outcomes of requests with idempotency keys: 256 MiB. The oldest
+    /// are evicted first.
     public static let outcomeBytes = 256 << 20
     /// The maximum length of a lease id in bytes, fixed by the record layout.
     public static let leaseIDBytes = 100
     /// The maximum length of a content type in bytes.
     public static let contentTypeBytes = 127
-    /// The maximum length in bytes of a key attached to a lease. It is lower because the key's index row also
-    /// contains the lease id.
+    /// The maximum length in bytes of a key attached to a lease. It is lower than ``keyBytes`` because the
+    /// lease's index stores the lease id together with the key.
     public static let leasedKeyBytes = keyBytes - leaseIDBytes - 2
     /// The maximum length in bytes of the name of a lock, queue or similar resource, or of a client that uses
     /// one.

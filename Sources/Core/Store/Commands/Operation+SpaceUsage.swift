@@ -62,7 +62,7 @@ extension Operation {
 }
 
 extension CoordinationCommand {
-    /// Its encoded size, plus the overhead of the few rows that a command creates.
+    /// The command's encoded size, plus the overhead of the few rows that a command creates.
     var estimatedRowBytes: Int {
         var writer = ByteWriter()
         encode(into: &writer)
@@ -78,7 +78,8 @@ extension Keyspace {
         switch operation {
         case .fenced(_, let operation): usesReserve(operation)
         case .coordinate(.act(let action)): action.value.usesReserve(in: self)
-        // With a budget, a new cache record evicts an old one.
+        // If a cache budget is set, the record of the cancellation evicts an older record, so the state does
+        // not grow.
         case .coordinate(.cancel): !coordination.budget.isSet
         default: false
         }

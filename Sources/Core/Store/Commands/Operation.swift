@@ -131,7 +131,7 @@ public enum Outcome: Sendable, Equatable {
     indirect case replayed(Outcome, original: RequestID)
     /// The result of a coordination command. Indirect, because its payload is larger than the others.
     indirect case coordinated(CoordinationOutcome)
-    /// The command was rejected and changed nothing. Indirect for the same reason.
+    /// The command was rejected and changed nothing. Indirect, because its payload is large.
     indirect case rejected(Rejection)
 }
 

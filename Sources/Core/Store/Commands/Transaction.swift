@@ -226,7 +226,7 @@ public enum TransactionRejection: Sendable, Equatable {
     case overlap(key: [UInt8])
     /// A step failed. The path has its index in the executed branch at each nesting level, outermost first.
     case step(at: [Int], StepRejection)
-    /// The steps read more than ``Transaction/readBytes``.
+    /// The steps read more than ``Transaction/maxReadBytes``.
     case readLimitExceeded
 }
 

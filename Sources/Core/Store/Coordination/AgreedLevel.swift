@@ -1,6 +1,7 @@
 public import Primitives
 
-// The format level that the cluster has agreed on. It is stored as a row, so checkpoints include it.
+// The format level that the cluster has agreed on: the version of the log and state formats that all members
+// support. It is stored as a row, so checkpoints include it.
 
 extension FormatLevel: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
@@ -12,8 +13,8 @@ extension FormatLevel: BinaryCodable {
 }
 
 extension Keyspace {
-    /// Raises the level. It never decreases, because the log may already contain entries in the current
-    /// format.
+    /// Raises the agreed format level. The level never decreases, because the log may already contain entries
+    /// in the current format.
     mutating func agree(on level: FormatLevel) -> Outcome {
         if level > agreedLevel {
             coordination.set(RowKey(.agreedLevel), level)

@@ -12,13 +12,14 @@ public import Primitives
 public indirect enum CoordinationCommand: Sendable, Equatable {
     /// A timer command from the leader.
     case timers(TimerCommand)
-    /// The client has given up on this request. It leaves the wait queue, or releases whatever it acquired.
+    /// The client has given up on this request. The request is removed from its wait queue, or whatever it
+    /// acquired is released.
     case abandon(RequestID)
     /// Sets the history retention.
     case history(HistoryCommand)
     /// Records that all members support this format level.
     case agree(FormatLevel)
-    /// Settles the outcome of a request: if it has not been applied yet, it never will be.
+    /// Cancels a request unless it has already been applied. A cancelled request is never applied later.
     case cancel(RequestReference)
     /// A command that is implemented as an `Action`.
     case act(AnyAction)
@@ -88,7 +89,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
 
 /// The result of a coordination command. It is identical on every replica.
 public enum CoordinationOutcome: Sendable, Equatable {
-    /// The number of the named timers that were still running.
+    /// The number of timers listed in the command that were still running.
     case timers(Int)
     /// The result of a lease command.
     case lease(LeaseOutcome)
@@ -173,7 +174,9 @@ extension Keyspace {
         case .jobPart: return coordination.abandonPart(row, of: request)
         case .barrierMember: return coordination.abandonBarrier(row)
         case .lockHolder, .lockWaiter: abandonLock(row)
-        default: preconditionFailure("no request can wait in row \(row)")
+        default:
+            preconditionFailure(
+                "cannot abandon the request: row \(row) is not of a kind that tracks requests")
         }
         return true
     }

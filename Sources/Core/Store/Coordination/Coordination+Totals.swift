@@ -23,9 +23,16 @@ extension Coordination {
             ("barriers", "Barriers.", .barrier), ("schedules", "Schedules.", .schedule),
             ("workers", "Registered workers.", .worker),
             ("jobs", "Jobs, including finished ones.", .job),
-            ("groups", "Groups that share partitions.", .group),
-            ("participants", "Named client processes.", .participant),
-            ("logged_messages", "Logged messages that no recipient has consumed yet.", .loggedMessage),
+            ("groups", "Groups of workers that divide partitions among their members.", .group),
+            (
+                "participants", "Participants: client processes that registered a name to receive messages.",
+                .participant
+            ),
+            (
+                "logged_messages",
+                "Messages stored in replicated inboxes and not yet consumed by their recipient.",
+                .loggedMessage
+            ),
         ]
         return kinds.map { Total(name: $0.name, help: $0.words, count: count(RowKey($0.kind))) }
     }

@@ -27,7 +27,7 @@ public struct Coordination: Sendable {
         case transitioned(CoordinationTransition)
         /// The request broadcast a message to all nodes.
         case announced(RequestID, Announcement)
-        /// The logged message with this number left its inbox, because it was consumed or expired.
+        /// The replicated inbox message with this number was removed, because it was consumed or expired.
         case messageEnded(UInt64, wasTaken: Bool)
     }
 
@@ -41,11 +41,12 @@ public struct Coordination: Sendable {
     var dirtyLocks: Set<RowKey> = []
     /// The groups that lost members and must be rebalanced before the command ends. Empty between commands.
     var groupsToRebalance: Set<String> = []
-    /// A summary of the outcome rows.
+    /// Totals of the stored outcomes of requests with idempotency keys.
     var outcomes = OutcomeSummary()
     /// The memory that the rows use.
     var footprint = RowFootprint()
-    /// The memory budget of the caches, cached from its row.
+    /// The memory budget for idempotency records, finished tasks and finished jobs. This is a decoded copy of
+    /// the budget's row.
     package internal(set) var budget = CacheBudget()
     /// The task counts. Their row is written before the command ends.
     public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsDirty = true } }
@@ -82,7 +83,7 @@ public enum RowKind: UInt8, Sendable {
     case lease = 2
     /// A key attached to a lease, keyed by lease id and key.
     case leasedKey = 3
-    /// A hold attached to a lease, keyed by lease id and the hold's row key.
+    /// A resource held under a lease, such as a lock, keyed by lease id and the key of the holder's row.
     case leasedHold = 4
     /// A request that waits or holds something. The value is the key of its waiter or hold row.
     case request = 5
@@ -112,9 +113,10 @@ public enum RowKind: UInt8, Sendable {
     case rateLimits = 57
     /// A storage quota, keyed by prefix.
     case quota = 58
-    /// The identity of the history that the state belongs to; a single row.
+    /// The id of the cluster's history, which changes when the cluster is restored from a backup; a single
+    /// row.
     case history = 59
-    /// The revision at which a restored history began; a single row.
+    /// The first revision after the cluster was restored from a backup; a single row.
     case firstRevision = 49
     /// The outcome of a request with an idempotency key, keyed by principal and key.
     case outcome = 40
@@ -135,19 +137,20 @@ public enum RowKind: UInt8, Sendable {
 
     /// A queue, keyed by name.
     case queue = 20
-    /// A queue's name, keyed by the batch number that its messages are stored under.
+    /// A queue's name, keyed by the number that its messages are stored under (`Queue.batch`).
     case queueBatch = 21
-    /// A message, keyed by batch number and message number.
+    /// A queue message, keyed by `Queue.batch` and message number.
     case message = 22
-    /// A message's body, keyed in the same way.
+    /// A queue message's body, keyed by `Queue.batch` and message number.
     case messageBody = 23
-    /// The index of ready messages, keyed by batch number, rank and message number.
+    /// The index of queue messages that are ready for delivery, keyed by `Queue.batch`, priority rank and
+    /// message number.
     case readyMessage = 24
     /// The message with a dedupe id, keyed by queue number and id.
     case messageID = 25
     /// A dedupe id, keyed by queue number and message number.
     case dedupeOrder = 26
-    /// An in-flight message, keyed by the receiving request, batch number and message number.
+    /// An in-flight queue message, keyed by the receiving request, `Queue.batch` and message number.
     case inFlightMessage = 27
 
     /// A barrier, keyed by name.
@@ -167,8 +170,8 @@ public enum RowKind: UInt8, Sendable {
     case taskDependent = 64
     /// The task with a dedupe id, keyed by that id.
     case taskDedupe = 65
-    /// Not a stored row. It appears, with the task numbers, in the `request` row of a request that claimed
-    /// tasks.
+    /// Never stored as a row. A key of this kind lists the task numbers that a request claimed, and is stored
+    /// as the value of that request's `request` row.
     case taskClaim = 66
     /// A finished task, in order of completion.
     case finishedTask = 67
@@ -189,9 +192,9 @@ public enum RowKind: UInt8, Sendable {
     case job = 100
     /// A job part that has been claimed, keyed by job number and part number.
     case jobPart = 101
-    /// A part's payload, keyed in the same way.
+    /// A job part's payload, keyed by job number and part number.
     case partPayload = 102
-    /// A part that was requeued, keyed in the same way.
+    /// A job part that was requeued, keyed by job number and part number.
     case returnedPart = 103
     /// A part that only one worker has claimed, keyed by job number, claim token and part number.
     case soleClaim = 104
@@ -202,7 +205,7 @@ public enum RowKind: UInt8, Sendable {
 
     /// A participant, keyed by name.
     case participant = 80
-    /// A logged message, keyed by inbox name and message number.
+    /// A message in a replicated inbox, keyed by inbox name and message number.
     case loggedMessage = 81
     /// The summary of an inbox with logged messages, keyed by name.
     case loggedInbox = 82
@@ -274,7 +277,7 @@ public struct RowKey: Hashable, Sendable {
 
     var kind: RowKind {
         guard let kind = bytes.first.flatMap(RowKind.init) else {
-            preconditionFailure("invalid row key: \(self)")
+            preconditionFailure("the row key does not start with a known row kind: \(self)")
         }
         return kind
     }
@@ -460,7 +463,7 @@ extension Coordination {
             try reader.expectEnd()
             return value
         } catch {
-            preconditionFailure("cannot decode a row as \(Value.self): \(bytes)")
+            preconditionFailure("cannot decode a stored row as \(Value.self); the row's bytes are \(bytes)")
         }
     }
 }

@@ -7,10 +7,12 @@ extension HistoryStamp: ActionResult {
     package static let code = ActionCode(59)
 }
 
-/// Gives the history its random identity. Only the first of these in a log has an effect.
+/// Assigns the random id of the cluster's history, which distinguishes a cluster restored from a backup from
+/// the original. Only the first such action in a log has an effect.
 ///
-/// After a restore it also moves all counters past those of every earlier history. That can't happen during
-/// the restore itself: members restore at different times and must end up with equal states.
+/// After a restore, the action also advances the revision and the token counter past all values used before
+/// the restore. The restore itself cannot do this, because members restore at different times and must end up
+/// with equal states.
 package struct IdentifyHistory: Action {
     package static let code = ActionCode(59, 1)
     package static var minLevel: FormatLevel { .historyIdentity }
@@ -26,7 +28,7 @@ package struct IdentifyHistory: Action {
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        nil  // Only a leader proposes it.
+        nil  // Only the leader proposes this action.
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> HistoryStamp {
@@ -43,17 +45,20 @@ package struct IdentifyHistory: Action {
 
     /// 2026-01-01, in milliseconds since 1970.
     private static let epoch: Int64 = 1_767_225_600_000
-    /// A clock further from the epoch than this (142 years) is wrong, and would lead past 2^53.
+    /// The maximum plausible time since `epoch` (142 years). A later clock reading is treated as wrong, so
+    /// that counters stay below 2^53.
     private static let maxMilliseconds: Int64 = (1 << 52) / 1_000
 
-    /// Returns where a counter continues: at the microseconds since the epoch. No cluster uses a million
-    /// numbers a second on average, so that is beyond every history that began earlier.
+    /// Returns the value at which a counter resumes after a restore: the number of microseconds since
+    /// `epoch`. No cluster uses a million numbers per second on average, so this exceeds every value used
+    /// before the restore.
     private func firstCounter(after last: UInt64) -> UInt64 {
         if (Self.epoch..<Self.epoch + Self.maxMilliseconds).contains(clock) {
             let microseconds = UInt64(clock - Self.epoch) * 1_000
             if microseconds > last { return microseconds }
         }
-        // This clock or an earlier one is wrong. A random gap keeps two restores of one backup apart.
+        // Either the current clock is wrong or an earlier one was. Advance by a random gap, so that two
+        // clusters restored from the same backup use different numbers.
         return last + Keyspace.countersBetweenHistories + id.rawValue % (1 << 40)
     }
 }

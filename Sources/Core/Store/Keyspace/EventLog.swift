@@ -1,8 +1,8 @@
 import Primitives
 
-// The log of changes in revision order, appended at one end and compacted at the other. It is the only store
-// of old versions: each event holds the version that it superseded and links to the event that wrote it. A
-// write therefore needs no second map, and compaction needs no search.
+// The log of changes in revision order, appended at one end and compacted at the other. Old versions of keys
+// are stored only here: each event holds the version that it superseded, and links to the event that wrote
+// that version. A write therefore needs no second map, and compaction needs no search.
 
 /// One change of one key. Within a revision, changes are in the order of the keys.
 @safe struct Event {
@@ -14,8 +14,8 @@ import Primitives
     let record: Unmanaged<Record>
     /// The key's previous version or tombstone, or nil if none is known. The log owns this reference.
     let superseded: Unmanaged<Record>?
-    /// The distance to the key's previous event, or 0 if it was already compacted. A log that overflows 32
-    /// bits would need 200 GB.
+    /// The distance to the key's previous event, or 0 if that event was already compacted. 32 bits are
+    /// enough, because a log with more events would need 200 GB of memory.
     let previous: UInt32
     /// The distance of the skip link to an older event of the key, or 0 if there is none. See
     /// `EventLog.link`.

@@ -74,7 +74,8 @@ struct HistoryBacklog: Sendable {
         }
     }
 
-    /// Freeing many records is also slow, so they are freed in step with the queued changes.
+    /// Queues records to be freed incrementally as the backlog is processed, because freeing many records at
+    /// once is slow.
     mutating func freeLater(_ records: [DeletedRecords]) {
         garbage += records
         garbageCount += records.reduce(0) { $0 + $1.count }

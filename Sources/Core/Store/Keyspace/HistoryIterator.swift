@@ -1,8 +1,8 @@
 import Primitives
 
-// Iterates over the history by key and revision, for checkpoints and digests. The history is stored only in
-// revision order, so the iterator needs the keys that have any. Deleted keys have their own map, and the
-// caller collects the live ones while it scans all keys.
+// Iterates over old key versions by key and revision, for checkpoints and digests. Old versions are stored
+// only in revision order, so the iterator needs a list of the keys that have old versions. Deleted keys are
+// found in the tombstone map, and the caller collects the live keys while it scans the keyspace.
 
 extension Keyspace {
     /// Only current records of this revision or later can have superseded versions in the history.
@@ -15,7 +15,7 @@ struct HistoryIterator: Sendable {
     /// The current records that have history, in key order. Sharing them is safe because records are
     /// immutable: see `Record`.
     nonisolated(unsafe) private var changed: [Record]
-    /// The number of those records already visited.
+    /// The number of records in `changed` that have already been visited.
     private var done = 0
     /// The key and revision of the record at which iteration was interrupted.
     private var lastKey: [UInt8] = []

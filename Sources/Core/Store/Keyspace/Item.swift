@@ -4,7 +4,8 @@ public import Primitives
 public struct Item: Sendable, Equatable {
     private enum Value: Equatable {
         case copied([UInt8])
-        /// Shared, because many transactions may be applied at once and a copy for each could exhaust memory.
+        /// The value shares the store's memory. Many transactions may be applied at once, and copying the
+        /// value for each could exhaust memory.
         case shared(Row)
 
         var bytes: [UInt8] {

@@ -15,7 +15,8 @@ extension Keyspace {
     /// `index`.
     public mutating func apply(encoded payload: [UInt8], index: LogIndex, term: Term) -> Outcome {
         guard let outcome = apply(encoded: payload, index: index, term: term, limit: .max) else {
-            preconditionFailure("a command exceeded an unlimited key count")
+            preconditionFailure(
+                "a command was not applied because it changes too many keys, although no limit was set")
         }
         return outcome
     }
@@ -50,7 +51,8 @@ extension Keyspace {
         if access.isBootstrapped, let sender,
             let denial = unsafe denial(of: command.operation, behind: fences, by: sender.authorizer)
         {
-            // A denial is not stored under the idempotency key, because a retry may be allowed.
+            // A permission error is not stored under the idempotency key, because the caller may have the
+            // permission when it retries.
             outcome = .rejected(denial)
         } else if idempotencyKey != nil || coordination.outcomes.count > 0 {
             let principal = sender?.principal.user ?? ""
@@ -354,8 +356,8 @@ extension Keyspace {
         return unsafe old
     }
 
-    /// Moves the size of a deleted record to the history totals, and adds that of its tombstone. `causeCount`
-    /// is the length of the lease id in the tombstone.
+    /// Moves a deleted record's size from the live totals to the history totals, and adds the size of its
+    /// tombstone. `causeCount` is the length of the lease id in the tombstone.
     mutating func retire(_ old: Record, causeCount: Int = 0) {
         let size = old.keyCount + old.valueCount
         logicalBytes -= size

@@ -23,8 +23,8 @@ extension Keyspace {
         return events.first
     }
 
-    /// Returns whether a no-op command would free history, because it is already compacted or exceeds the
-    /// retention limits at `time`.
+    /// Returns whether applying a no-op command would free old versions, because they are already compacted
+    /// or exceed the retention limits at `time`.
     public func hasHistoryToFree(at time: WallTime) -> Bool {
         guard let oldest = events.first else { return false }
         return oldest.revision <= compactRevision || isDue(oldest.revision, oldest.time, at: time)

@@ -1,7 +1,7 @@
 public import Primitives
 
-// Computes the diff between two revisions. It scans the changes between them or, if those far outnumber the
-// keys of the range, the keys' newest versions.
+// Computes the diff between two revisions. It normally scans the changes between the revisions. If there are
+// far more changes than keys in the range, it scans each key's newest version instead.
 
 /// A key that differs between two revisions.
 public struct Difference: Sendable {
@@ -14,7 +14,7 @@ public struct Difference: Sendable {
     public let new: Row?
     /// The revision of the key's last change up to the later revision.
     public let revision: Revision
-    /// The time of that change.
+    /// The time of the change at ``revision``.
     public let time: WallTime?
     package let key: [UInt8]
 

@@ -4,7 +4,8 @@ public import Primitives
 public struct Change: Sendable {
     /// The revision of the change.
     public let revision: Revision
-    /// The log time of the command, which is monotonic. Nil for a version older than the retained history.
+    /// The leader's timestamp of the command; these timestamps never decrease. Nil for a version older than
+    /// the retained history.
     public let time: WallTime?
     /// The written version. For a deletion, a row with the key, no value and version 0.
     public let row: Row

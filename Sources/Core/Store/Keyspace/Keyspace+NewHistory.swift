@@ -1,8 +1,8 @@
 public import Primitives
 
 extension Keyspace {
-    /// The minimum gap between a backup's counters and those of the restored cluster, for when no clock can
-    /// be used.
+    /// The minimum amount by which a restored cluster's revision and token counter advance past those in the
+    /// backup, when they cannot be derived from the clock.
     public static let countersBetweenHistories: UInt64 = 1_000_000_000
 
     /// Reverts all keys to their versions at a time, and drops the history. Other resources have no history
@@ -47,11 +47,11 @@ extension Keyspace {
         }
     }
 
-    /// Makes this the first state of a restored cluster. The old history is dropped, so a client that
-    /// resumes from one of its revisions gets the error `compacted`.
+    /// Turns this state into the initial state of a cluster restored from a backup. Old key versions are
+    /// dropped, so a client that resumes from an old revision gets the error `compacted`.
     ///
-    /// - Parameter maxLevel: the highest level that the new cluster may use. Without identities, counters
-    ///   can only move by a fixed gap.
+    /// - Parameter maxLevel: the highest format level that the new cluster may use. At a level without
+    ///   history ids, the counters can only advance by a fixed gap.
     public mutating func beginNewHistory(maxLevel: FormatLevel = .newest) {
         dropOldClusterState()
         guard max(maxLevel, agreedLevel) >= .historyIdentity else {
@@ -67,8 +67,8 @@ extension Keyspace {
         clearMembers()
     }
 
-    /// The revision at which this history began if it was restored, and otherwise zero. Lower revisions
-    /// belong to other histories, in which a key may have had any value.
+    /// The first revision after the cluster was restored from a backup, or zero if it was not restored. Lower
+    /// revisions were issued before the restore, and the keys' values at those revisions are unknown.
     public var firstRevision: Revision {
         history.origin == nil ? .zero : coordination.singleton(.firstRevision, or: Revision.zero) ?? .zero
     }
@@ -78,7 +78,8 @@ extension Keyspace {
         history = stamp
     }
 
-    /// Advances the revision and the counter behind all tokens, ids and receipts.
+    /// Advances the revision and the sequence counter from which all fencing tokens, ids and receipts are
+    /// allocated.
     mutating func advanceCounters(to next: (UInt64) -> UInt64) {
         dropHistory()
         revision = Revision(next(revision.rawValue))

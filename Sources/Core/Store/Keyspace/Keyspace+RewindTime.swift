@@ -1,12 +1,13 @@
 import Primitives
 
-// The log time follows the leader's clock and never decreases by itself. A clock that runs ahead, for example
-// because a local-time hardware clock was read as UTC, moves the log time into the future. Once the clock is
-// corrected, the leader commits a command that rewinds the log time and corrects the affected timestamps.
+// The log time is the latest leader timestamp of any applied command, so it never decreases by itself. A
+// leader clock that runs ahead, for example because a local-time hardware clock was read as UTC, moves the
+// log time into the future. Once the clock is corrected, the leader commits a command that rewinds the log
+// time and corrects the affected timestamps.
 
 extension Keyspace {
-    /// Rewinds the log time to `time`. Later timestamps keep their order and spacing, and none remains in the
-    /// future.
+    /// Sets the state machine's time (`lastTime`) back to `time`. Later timestamps keep their order and
+    /// spacing, and none remains in the future.
     mutating func rewindTime(to time: WallTime) {
         let error = lastTime.milliseconds - time.milliseconds
         guard error > 0 else { return }
@@ -27,8 +28,8 @@ extension WallTime {
 }
 
 extension Coordination {
-    /// Ready tasks are ordered by due time, so tasks with a future time would otherwise wait behind all new
-    /// ones.
+    /// Corrects the due times of tasks after the clock was set back. Ready tasks are ordered by due time, so
+    /// a task with a future due time would otherwise wait behind all new tasks.
     fileprivate mutating func rewindTasks(to time: WallTime, by error: Int64) {
         var early: [TaskID] = []
         forEach(RowKey(.readyTask)) { key, _ in

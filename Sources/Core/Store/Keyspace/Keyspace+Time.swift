@@ -1,7 +1,7 @@
 public import Primitives
 
-// Reads by time. Every change carries its command's log time, which never decreases between revisions, so the
-// events are also sorted by time.
+// Reads by time. Every change carries the leader's timestamp of its command. These timestamps never decrease
+// between revisions, so the events are also sorted by time.
 
 extension EventLog {
     /// Returns the index of the first event later than `time`.
@@ -18,8 +18,8 @@ extension EventLog {
 extension Keyspace {
     /// The earliest time that can be read, or nil if nothing has been compacted.
     ///
-    /// It is the time of the oldest retained change at or above the compact revision. The time of the state
-    /// before it is no longer known, so an earlier time is rejected even if it would resolve to the compact
+    /// This is the time of the oldest retained change at or above the compact revision. The times of older
+    /// changes are no longer known, so an earlier time is rejected even if it would resolve to the compact
     /// revision.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }

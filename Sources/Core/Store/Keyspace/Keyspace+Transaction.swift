@@ -59,7 +59,8 @@ extension Keyspace {
             return .rejected(.transaction(.step(at: choice.paths[index], rejection)))
         }
         var results = [TransactionOutcome.Result?](repeating: nil, count: choice.steps.count)
-        // Resolve and create leases before the reads, so that they see the final lease ids.
+        // Resolve and create leases before executing the read steps, so that the reads see the final lease
+        // ids.
         let before = coordination
         let steps = resolveLeases(of: choice.steps)
         guard read(steps, into: &results) else {
@@ -257,7 +258,7 @@ extension Keyspace {
                 }
             }
         case .get, .list, .transaction, .enqueue, .acknowledge:
-            preconditionFailure("the step is not a write: \(step)")
+            preconditionFailure("expected a transaction step that writes keys, but got \(step)")
         }
         if revision > base { isChanged = true }
         revision = isChanged ? base.next : base

@@ -11,9 +11,10 @@ public struct Keyspace: Sendable {
     public internal(set) var compactRevision = Revision.zero
     /// The index of the last log entry that was applied or skipped.
     public internal(set) var appliedIndex = LogIndex.zero
-    /// The term of that entry.
+    /// The term of the last log entry that was applied or skipped.
     public internal(set) var appliedTerm = Term.zero
-    /// The log time: the greatest time of any command so far.
+    /// The state machine's current time, called the log time: the latest leader timestamp of any command so
+    /// far.
     public internal(set) var lastTime = WallTime(milliseconds: 0)
     /// The total size of all keys and current values in bytes.
     public internal(set) var logicalBytes = 0
@@ -27,9 +28,11 @@ public struct Keyspace: Sendable {
     public internal(set) var historyBounds: HistoryBounds
     /// The format level that all members support.
     public internal(set) var agreedLevel = FormatLevel.first
-    /// Identifies the history that this state belongs to.
+    /// Identifies the history that this state belongs to. A cluster that is restored from a backup starts a
+    /// new history.
     public internal(set) var history = HistoryStamp()
-    /// The identity of this history; nil until the cluster has agreed on one.
+    /// The id of the cluster's history, which changes when the cluster is restored from a backup. Nil until
+    /// the cluster has agreed on an id.
     public var historyID: HistoryID? { history.id }
     /// The desired cluster membership.
     public internal(set) var memberList = ClusterMembers()
@@ -37,8 +40,8 @@ public struct Keyspace: Sendable {
     public internal(set) var access = Access()
     /// A cache of the principals of recent commands. It is not part of the replicated state.
     var recentPrincipals: [ResolvedPrincipal?] = []
-    /// The user whose coordination command is being applied, from ``FormatLevel/owners`` on. It is not part
-    /// of the replicated state, and nil between commands.
+    /// The user whose coordination command is being applied. It is set only at ``FormatLevel/owners`` and
+    /// above, is nil between commands, and is not part of the replicated state.
     var sender: ResolvedPrincipal?
     /// The storage quotas by key prefix.
     var quotas: [Quota] = []
@@ -91,8 +94,14 @@ public struct Keyspace: Sendable {
     mutating func advance(to index: LogIndex, _ term: Term) {
         precondition(
             index.rawValue == appliedIndex.rawValue + 1,
-            "entry \(index) does not follow the applied index \(appliedIndex)")
-        precondition(term >= appliedTerm, "term \(term) is below the applied term \(appliedTerm)")
+            """
+            cannot apply log entry \(index): it does not directly follow the last applied index \
+            \(appliedIndex)
+            """
+        )
+        precondition(
+            term >= appliedTerm,
+            "the log entry's term \(term) is lower than the last applied term \(appliedTerm)")
         appliedIndex = index
         appliedTerm = term
     }

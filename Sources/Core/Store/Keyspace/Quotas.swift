@@ -57,7 +57,8 @@ package struct PutQuota: AccessAction, AuthorizedAction {
         } else {
             var new = quota
             new.used = state.bytes(under: quota.prefix)
-            // Keep the quotas in row order, so that all replicas report the same one in a rejection.
+            // Keep the quotas sorted like their stored rows, so that all replicas report the same quota in a
+            // rejection.
             let next = state.quotas.firstIndex { new.start.lexicographicallyPrecedes($0.start) }
             state.quotas.insert(new, at: next ?? state.quotas.count)
         }

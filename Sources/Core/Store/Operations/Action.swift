@@ -16,9 +16,10 @@ package protocol Action: FieldCodable {
     static var minLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
-    /// Whether it can grow the state although it is accepted when memory is full.
+    /// Returns whether the action can grow the state even though it is accepted when memory is full. Such an
+    /// action uses the node's memory reserve.
     func usesReserve(in state: Keyspace) -> Bool
-    /// An estimate of the bytes that it adds to the state.
+    /// An estimate of the bytes that the action adds to the state.
     var storedBytes: Int { get }
     /// The existing lease that the action attaches something to. The caller must be allowed to use it.
     var attachedLease: String? { get }
@@ -41,10 +42,11 @@ extension Action {
     package var waitsFor: RowKey? { nil }
 }
 
-/// An action that always requires a permission. Its route takes the permission from here.
+/// An action that always requires a permission. The action's HTTP route checks the same permission.
 package protocol AuthorizedAction: Action {
     /// The permission for the action's own resource. An action that touches further resources, or whose
-    /// resource depends on the state, also implements ``Action/needs(in:by:)`` in terms of this.
+    /// resource depends on the state, also implements ``Action/requiredPermissions(in:by:)`` on top of this
+    /// permission.
     var permission: RequiredPermission { get }
 }
 
@@ -56,11 +58,12 @@ extension AuthorizedAction {
 
 /// The result of an action.
 package protocol ActionResult: BinaryCodable, Equatable {
-    /// A code without a number is shared by several cases, whose encodings begin with their own number.
+    /// The code that identifies the result type in the binary encoding. A code with only a family byte is
+    /// shared by several enum cases, each of which encodes its own number next.
     static var code: ActionCode { get }
     /// Whether a resource was created.
     var isNew: Bool { get }
-    /// Whether nothing was available yet.
+    /// Whether a receive or claim found no message, task or job part.
     var isEmpty: Bool { get }
     /// Whether the request is now waiting. Its final outcome comes later, as
     /// ``Coordination/Notification/settled(_:_:)``.
@@ -204,7 +207,8 @@ extension Operation {
     /// Wraps an action in an operation.
     package static func act(_ action: any Action) -> Operation { .coordinate(.act(AnyAction(action))) }
 
-    /// The action that this operation is, or nil. Does not look behind fences.
+    /// The action that this operation wraps, or nil if it is not an action. An action inside a `fenced`
+    /// operation is not returned.
     package var action: (any Action)? {
         if case .coordinate(.act(let action)) = self { action.value } else { nil }
     }

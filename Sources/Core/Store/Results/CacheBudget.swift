@@ -8,7 +8,8 @@ package import Primitives
 package struct CacheBudget: FieldCodable, Equatable {
     /// The memory limit that the budget was derived from, or zero if no budget has been committed.
     package var memoryLimit = 0
-    /// Whether a member is out of memory: the caches don't grow, and schedules add no tasks.
+    /// Whether some member is out of memory. If so, the growth of the replicated caches is restricted and
+    /// schedules add no tasks.
     package var isMemoryFull = false
     package var idempotencyRecords = Int.max, finishedTasks = Int.max, finishedJobs = Int.max
     /// The budget for the hashes of evicted idempotency records.
@@ -27,8 +28,9 @@ package struct CacheBudget: FieldCodable, Equatable {
 
     package var isSet: Bool { memoryLimit > 0 }
 
-    /// Returns the budget to use while memory is full. A cache keeps its contents and can grow to at most a
-    /// quarter of its usual size, so that work can finish within the node's memory reserve.
+    /// Returns the budget to use while memory is full. Each cache keeps its current contents, and a small
+    /// cache may still grow up to a quarter of its usual budget. This lets running work finish within the
+    /// node's memory reserve.
     package func frozen(at usage: MemoryUsage) -> CacheBudget {
         func size(_ usual: Int, _ category: MemoryCategory) -> Int {
             min(usual, max(usage[category], usual / 4))

@@ -8,17 +8,17 @@ import Primitives
 enum EvictedKeys {
     static let entryBytes = 16
     static let bucketCount = 4_096
-    /// Enough for a million keys.
+    /// The maximum total size of the hashes in bytes, which is enough for a million keys.
     static let maxBytes = 16 << 20
 
-    /// The buckets of cancelled request ids. They are separate, so that writes without an idempotency key
-    /// need no lookup unless there are such ids.
+    /// The row prefix of the buckets for cancelled request ids. These buckets are separate, so that a write
+    /// without an idempotency key needs a lookup only if some cancellation was evicted.
     static let cancellations = RowKey(.evictedKeys, UInt64(RowKind.cancelled.rawValue))
 
     fileprivate static func locate(_ row: RowKey) -> (bucket: RowKey, hash: UInt64) {
         var hash = WordHash()
         unsafe row.bytes.withUnsafeBytes { unsafe hash.add($0) }
-        // One more round, so that the last bytes reach all bits.
+        // Run one more hash round, so that the last input bytes affect all bits of the hash.
         hash.add(0)
         let count = UInt64(row.kind == .cancelled ? bucketCount / 16 : bucketCount)
         let buckets = RowKey(.evictedKeys, UInt64(row.kind.rawValue))

@@ -68,8 +68,9 @@ extension Coordination {
         return RowKey(bytes: row)
     }
 
-    /// A client that waits for a lock needs its record to resume the wait, so such a record moves to the end
-    /// of the queue, unless most records are of that kind.
+    /// Moves the idempotency record of a waiting request to the end of the eviction queue, because a client
+    /// that waits for a lock needs the record to resume its wait. Does nothing if most records belong to
+    /// waiting requests.
     private mutating func requeueIfWaiting(_ number: UInt64) -> Bool {
         guard budget.isSet, outcomes.waiting > 0, outcomes.waiting * 2 <= outcomes.count,
             let row = bytes(RowKey(.outcomeAge, number)).map({ RowKey(bytes: $0) }), row.kind == .outcome,

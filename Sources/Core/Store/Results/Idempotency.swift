@@ -163,7 +163,7 @@ extension Keyspace {
         coordination.evictOutcomes(steps: Limits.sweepCount)
     }
 
-    /// Settles the outcome of a request: if it has not been applied yet, it never will be.
+    /// Cancels a request unless it has already been applied. A cancelled request is never applied later.
     mutating func cancel(_ request: RequestReference) -> Outcome {
         let state = state(of: request)
         guard state == .unknown else { return .coordinated(.request(state)) }
@@ -220,7 +220,7 @@ extension Coordination {
         return contains(row) || wasEvicted(row)
     }
 
-    /// Returns the number of bytes by which the rows grew.
+    /// Stores or removes an idempotency record. Returns the number of bytes by which the rows grew.
     @discardableResult fileprivate mutating func setOutcome(_ row: RowKey, _ value: IdempotencyRecord?) -> Int
     {
         let before = byteCount
@@ -333,7 +333,7 @@ extension Coordination {
     struct OutcomeSummary: Sendable {
         /// The number of rows in the age index.
         var count = 0
-        /// The total size of their keys and values in bytes.
+        /// The total size in bytes of the keys and values of the outcome rows.
         var bytes = 0
         /// The number of records of requests that are still waiting.
         var waiting = 0

@@ -33,7 +33,8 @@ package struct MemoryUsage: Sendable, Equatable {
     package var total: Int { bytes.values.reduce(0, +) }
 }
 
-/// The memory of coordination rows, by group. It is a function of the rows alone, so eviction may use it.
+/// The memory that coordination rows use, by category. It is computed from the rows alone and is equal on all
+/// replicas, so eviction decisions can depend on it.
 struct RowFootprint: Sendable, Equatable {
     enum Group: Int, CaseIterable {
         case idempotencyRecords, evictedKeys, tasks, jobs, queues, loggedMessages, other

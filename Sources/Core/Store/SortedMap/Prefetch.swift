@@ -9,7 +9,8 @@ enum Prefetch {
     static let distance = 8
     /// The number of cache lines to prefetch when only the start of an element is read.
     static let minLines = 2
-    /// Prefetching more lines would evict those prefetched earlier.
+    /// The maximum number of cache lines to prefetch per element. Prefetching more would evict lines that
+    /// were prefetched earlier.
     static let maxLines = 8
 
     /// Returns the number of cache lines to prefetch for `count` bytes.

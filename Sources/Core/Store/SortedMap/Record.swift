@@ -185,7 +185,7 @@ public struct Row: Sendable {
 
     /// Calls `body` with the key's bytes. The pointer must not escape.
     public func withKey<Result>(_ body: (UnsafeRawBufferPointer) throws -> Result) rethrows -> Result {
-        // Reference counting would cost more than the rest of a scan.
+        // Avoid reference counting, which would cost more than the rest of a scan.
         try unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { try unsafe body($0.key) }
     }
     /// Calls `body` with the value's bytes. The pointer must not escape.

@@ -8,7 +8,7 @@ extension SortedMap {
         private let fillTarget: Int
         /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
         nonisolated(unsafe) private var leaves: [TreeNode] = []
-        /// The leaf that is being filled. It too is mutated only if it is uniquely referenced.
+        /// The leaf that is being filled. It is mutated only if it is uniquely referenced.
         nonisolated(unsafe) private var leaf: TreeNode
         private var count = 0
 

@@ -143,7 +143,8 @@ extension SortedMap {
             unsafe insertElement(element, into: leaf, at: index)
             return nil
         }
-        // Ascending insertions leave full leaves behind instead of half-empty ones.
+        // When appending to the last leaf, split at its end, so that ascending insertions produce full leaves
+        // instead of half-empty ones.
         let middle = unsafe isLast && index == leaf.count ? leaf.count : leaf.count / 2
         let right = unsafe splitNode(leaf, at: middle)
         let rightView = unsafe NodeView(right)
@@ -173,7 +174,7 @@ extension SortedMap {
             return nil
         }
         let middle = unsafe isLast && index == node.count - 1 ? index : node.count / 2
-        // The right half has no separator in slot 0, so that one moves up.
+        // Slot 0 of the new right node has no separator, so the middle separator moves up to the parent.
         let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(middle)).takeRetainedValue()
         let right = unsafe splitNode(node, at: middle)
         if index < middle {
@@ -310,7 +311,8 @@ extension SortedMap {
 
     /// Removes an empty child, which must not be the only one.
     private static func removeChild(_ node: NodeView, _ index: Int) {
-        // The first child has no separator, so remove that of the next one.
+        // The first child has no separator. If it is the one being removed, remove the second child's
+        // separator instead.
         let separator = unsafe Unmanaged<Separator>.fromOpaque(node.separator(max(index, 1)))
         unsafe Unmanaged<TreeNode>.fromOpaque(node.reference(index)).release()
         unsafe separator.release()

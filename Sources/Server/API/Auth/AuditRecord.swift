@@ -32,8 +32,8 @@ public struct AuditedRequest: Sendable {
         (self.path, self.query, self.items) = (path, query, items)
     }
 
-    /// Captures a planned request. This is not an initializer, because an initializer would copy both
-    /// arguments.
+    /// Captures a request that was parsed into `plan`. This is a static function, because an initializer
+    /// would copy both arguments.
     public static func of(_ request: HTTP.Request, _ plan: Plan, on route: RouteIndex?) -> AuditedRequest {
         // Almost all reads return here. The exception is an inbox GET, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
@@ -71,8 +71,8 @@ public struct AuditRecord: Sendable {
     public var problem: ProblemCode?
     /// The ID for looking up the outcome of a write.
     public var requestID: RequestID?
-    /// The number of further rejections of the same address in the same second, which have no records of
-    /// their own.
+    /// The number of additional requests from the same address that were rejected in the same second and have
+    /// no records of their own.
     public var suppressedCount = 0
 
     /// Creates a record for `request`.
@@ -90,7 +90,8 @@ extension Plan {
     /// The maximum number of resources recorded for one request.
     private static let maxItems = 20
 
-    /// Whether the plan can change state. The caller filters out safe methods first.
+    /// Whether executing the parsed request can change state. The caller has already excluded safe HTTP
+    /// methods such as GET.
     fileprivate var isMutating: Bool {
         switch self {
         case .response, .read: false
@@ -150,7 +151,8 @@ extension Transaction {
 }
 
 extension Parameter {
-    /// The parameters that are recorded. They identify resources and never contain values or secrets.
+    /// The query parameters that the audit log records. They identify resources and never contain values or
+    /// secrets.
     fileprivate static let audited: [Parameter] = [
         .prefix, .start, .end, .all, .op, .revision, .keep, .enabled, .to, .id, .name, .lease, .owner,
         .candidate, .member, .worker, .ack,
@@ -166,7 +168,7 @@ extension HTTPAPI {
         return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
     }
 
-    /// Renders the audit file line that reports `count` dropped records before it.
+    /// Renders the audit file line which reports that `count` records were dropped at this point.
     public func lostRecordsLine(_ count: UInt64, at time: WallTime) -> [UInt8] {
         watchLine("lost", .lines) { json in
             json.field("lost", count)

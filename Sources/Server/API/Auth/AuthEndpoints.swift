@@ -457,17 +457,25 @@ extension HTTPAPI {
         case .tokenNotFound(let id):
             return Problem(.tokenNotFound, "there is no token '\(readable(id.utf8))'")
         case .roleInUse(let role, let user):
-            return Problem(.roleInUse, "'\(user)' has the role '\(role)'").with("user", .text(user))
+            return Problem(.roleInUse, "the role '\(role)' is still assigned to the user '\(user)'").with(
+                "user", .text(user))
         case .builtInRole: return Problem(.roleInUse, "the built-in role 'admin' cannot be changed")
         case .lastAdministrator: return Problem(.lastAdministrator)
-        case .tooMany(let maximum): return Problem(.quotaExceeded, "the limit of \(maximum) has been reached")
+        case .tooMany(let maximum):
+            return Problem(
+                .quotaExceeded,
+                """
+                the limit of \(maximum) has been reached for this kind of item (users, roles, grants or \
+                tokens)
+                """
+            )
         case .unsupportedByCluster: return Problem(.upgradeUnfinished)
         case .overQuota(let prefix, let maximum, let used):
             return Problem(
                 .quotaExceeded,
                 """
-                '\(readable(prefix.utf8))' has a quota of \(maximum) bytes of keys and values, and uses \
-                \(used)
+                the prefix '\(readable(prefix.utf8))' has a quota of \(maximum) bytes of keys and values, \
+                and uses \(used) bytes
                 """
             )
             .with("prefix", .text(prefix)).with("max_bytes", .number(UInt64(maximum)))

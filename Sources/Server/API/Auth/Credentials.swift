@@ -71,7 +71,7 @@ extension HTTPAPI {
     /// The largest body that is parsed for a client that is not authenticated.
     private static let maxAnonymousBody = 16 << 10
 
-    /// Rejects a large body on the routes that have to parse it before the client is known.
+    /// Rejects a large body on the routes that must parse the body before the client is authenticated.
     func limitAnonymousBody(of request: HTTP.Request, on entry: RouteEntry) throws(Problem) {
         guard request.body.count > Self.maxAnonymousBody,
             entry.authorization == .anonymous || entry.name == Self.login

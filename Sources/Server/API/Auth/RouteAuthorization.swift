@@ -9,15 +9,17 @@ public import Store
 public enum RouteAuthorization: Sendable, Equatable {
     /// The part of the request that names the resource.
     public enum ResourceSource: Sendable, Equatable {
-        /// The path. If it has no name, or resources of this kind are unnamed, the request covers the whole
-        /// kind.
+        /// The URL path names the resource. If the path has no name, or resources of this kind are unnamed,
+        /// the request covers all resources of the kind.
         case path
-        /// No specific resource. Unreadable results are filtered out, and forbidden operations are rejected
-        /// individually.
+        /// The request names no specific resource. Results that the client may not read are filtered out, and
+        /// forbidden operations are rejected individually.
         case some
-        /// A query parameter. Without it the request covers the whole kind.
+        /// A query parameter names the resource. Without that parameter, the request covers all resources of
+        /// the kind.
         case parameter(Parameter)
-        /// The `prefix` parameter. Without it the request covers the whole kind.
+        /// The `prefix` parameter selects the resources. Without that parameter, the request covers all
+        /// resources of the kind.
         case prefix
         /// The kind of the task whose ID is in the path.
         case task
@@ -92,7 +94,7 @@ extension HTTPAPI {
                 return [RequiredPermission(action, kind)]
             }
             guard kind == .participants else { return [RequiredPermission(action, kind, .name(name))] }
-            // A step also sends messages, and `*` in the path means all nodes.
+            // A participant's step also sends messages. In the path, `*` means all nodes.
             let inboxPermission = RequiredPermission(action, kind, inbox(name))
             return [inboxPermission]
                 + plan.recipients.map { RequiredPermission(.write, kind, $0) }.filter {
@@ -120,7 +122,7 @@ extension HTTPAPI {
 }
 
 extension Plan {
-    /// The recipients of the plan's messages.
+    /// The recipients of the messages that the request sends.
     fileprivate var recipients: [ResourceScope] {
         let plans: [MessagePlan] =
             switch self {

@@ -27,8 +27,8 @@ public struct SecretPlan: Sendable {
 
     /// The password to hash; nil if there is none.
     package private(set) var password: Redacted?
-    /// Whether the write stores a hash that is more expensive to verify than the default. Any client can make
-    /// a node verify it, so only an administrator may store one.
+    /// Whether the write stores a password hash that is more expensive to verify than the default. Only an
+    /// administrator may store such a hash, because any client can make a node verify it by trying to log in.
     private(set) var importsCostlyHash = false
     /// Whether a token must be generated.
     package let createsToken: Bool
@@ -63,7 +63,8 @@ extension RouteEntry {
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in
-            // A replayed response could not include the secret, and a hash of the request would be stored.
+            // Idempotency keys are rejected for two reasons: a replayed response could not include the
+            // secret, and the cluster would store a hash of a request that may contain a password.
             guard request.http.field("idempotency-key") == nil else {
                 throw Problem(.badRequest, "\(method.name) \(pattern) does not support Idempotency-Key")
                     .with("header", .text("Idempotency-Key"))

@@ -7,9 +7,9 @@ import Store
 
 /// Identifies a backup by the last log entry that it includes.
 public struct BackupID: Hashable, Sendable, CustomStringConvertible {
-    /// That entry's index.
+    /// The index of the last log entry in the backup.
     public let index: LogIndex
-    /// That entry's term.
+    /// The term of the last log entry in the backup.
     public let term: Term
 
     /// Creates the ID of the backup that ends at this entry.
@@ -38,7 +38,7 @@ public enum BackupQuery: Sendable, Equatable {
 /// The requested byte range of a backup (RFC 9110, section 14).
 public struct BackupRange: Sendable, Equatable {
     let first: UInt64
-    /// Nil means the end of the file.
+    /// The offset of the last requested byte; nil means the end of the file.
     let last: UInt64?
     /// The `If-Range` value, which must match the backup's `ETag` for the range to apply.
     let condition: String?
@@ -175,7 +175,7 @@ extension HTTPAPI {
         response.addField("Content-Disposition", "attachment; filename=\"\(backup.id).parley\"")
         response.addField("Cache-Control", "no-store" as StaticString)
         if let checksum = backup.checksum {
-            // RFC 9530.
+            // The checksum header is defined in RFC 9530.
             response.addField("Repr-Digest", "crc32c=:\(Self.base64(checksum)):")
         }
         addStandardHeaders(to: &response, revision: backup.revision, traits: traits, context: context)

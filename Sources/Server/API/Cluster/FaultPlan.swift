@@ -71,11 +71,11 @@ public struct FaultStatus: Sendable {
     public var items: [Item]
     /// The totals for all faults on this node, including removed ones.
     public var total: FaultHits
-    /// After a change, the nodes that applied it.
+    /// The nodes that applied the requested change to the faults.
     public var appliedOn: [String] = []
-    /// After a change, the nodes that did not respond. They may have applied it.
+    /// The nodes that did not respond to the requested change. They may still have applied the change.
     public var unreachable: [String] = []
-    /// After a change, the nodes that rejected it, for example because they run without `--enable-faults`.
+    /// The nodes that rejected the requested change, for example because they run without `--enable-faults`.
     public var rejectedBy: [String] = []
     /// Whether the fault is new rather than a replacement.
     public var isNew = false

@@ -238,7 +238,7 @@ extension RouteEntry {
 }
 
 extension WritePlan {
-    /// Returns the plan of a membership change with `status` added to its response.
+    /// Returns a copy of this membership write whose response also reports `status`.
     package func reporting(_ status: MembershipStatus) -> WritePlan {
         guard let change = membershipChange else { return self }
         var plan = self
@@ -270,7 +270,8 @@ extension HTTPAPI {
         case .exists(let name):
             Problem(.alreadyExists, "a member named '\(name)' already exists").with("member", .text(name))
         case .duplicateURL(let url, let name):
-            Problem(.alreadyExists, "'\(name)' already has the URL \(url)").with("member", .text(name))
+            Problem(.alreadyExists, "the member '\(name)' already has the URL \(url)").with(
+                "member", .text(name))
         case .noVoter: Problem(.unsafeMembership, "the change would leave no voters")
         case .tooMany: Problem(.quotaExceeded, "a cluster can have at most 1000 members")
         case .unsupportedByCluster:

@@ -1,19 +1,22 @@
-// The part of a membership request that outlasts its write: waiting for the Raft configuration to follow.
+// After a membership request has updated the member list, its response can wait until the Raft configuration
+// matches that list.
 
 package import Primitives
 package import Store
 
-/// How far the Raft configuration has followed a membership request.
+/// The progress of the Raft configuration change that a membership request started.
 package enum MembershipStatus: Sendable, Equatable {
     /// The final configuration is committed.
     case committed
-    /// The change is recorded and continues by itself. `waitingFor` names the members that hold it up.
+    /// The change is recorded in the member list and continues in the background. `waitingFor` names the
+    /// members that delay the change.
     case pending(waitingFor: [String], reason: String)
     /// A later request changed this member again before the change was committed.
     case superseded(member: String)
 }
 
-/// A recorded membership change whose response can wait for the configuration.
+/// A membership change that is recorded in the member list. The response can wait until the Raft
+/// configuration includes the change.
 package struct MembershipRequest: Sendable {
     /// The version of the member list that records the change.
     package let listVersion: UInt64
@@ -21,7 +24,8 @@ package struct MembershipRequest: Sendable {
     package let targets: [ClusterMember]
     /// How long the response may wait, from the start of the request.
     package let wait: Instant.TimeAmount
-    /// Whether to wait for a new voter that is not running. A joining node starts only after its response.
+    /// Whether the response waits for a new voter that is not running. A node that asks to join starts
+    /// running only after it has received the response.
     package let waitsForAbsentVoters: Bool
 
     /// Returns nil unless `plan` is a membership change and `outcome` accepted it.

@@ -13,9 +13,10 @@ public struct NodeStatus: Sendable {
     public var id = NodeID.zero
     /// The cluster's identifier.
     public var clusterID = ClusterID.zero
-    /// The history ID; nil until the cluster has agreed on one.
+    /// The ID of the log that began with the cluster's bootstrap or latest restore; nil until the cluster has
+    /// agreed on one.
     public var historyID: HistoryID?
-    /// The format level that all members support.
+    /// The newest data format version that all members support.
     public var level = FormatLevel.first
     /// The members that prevent an upgrade to the newest format level that this node supports.
     public var membersBlockingUpgrade: [String] = []
@@ -59,7 +60,7 @@ public struct NodeStatus: Sendable {
     public var memoryBytes = 0
     /// The node's memory limit, in bytes.
     public var memoryLimit = 0
-    /// The time since this node last knew that it was up to date.
+    /// The time since this node last knew that its replica was up to date.
     public var lag = Instant.TimeAmount.zero
     /// Whether the disk has too little free space for writes.
     public var isLowOnDiskSpace = false
@@ -205,7 +206,7 @@ extension NodeStatus {
 
         /// The statistics of a datagram link.
         public struct DatagramStats: Sendable {
-            /// Whether the peer's current process has responded to this one.
+            /// Whether the peer's current process has responded to this node's process.
             public var isConnected: Bool
             /// The time from sending a message to its acknowledgement.
             public var roundTrip: Instant.TimeAmount?
@@ -272,7 +273,8 @@ extension NodeStatus {
         public var trace: TraceContext?
         /// The sender's logical timestamps, where known.
         public var stamp: Stamp
-        /// A logged message's position in the total order; nil for other messages.
+        /// The position in the total order of a message that is stored in the Raft log; nil for other
+        /// messages.
         public var order: UInt64?
         /// The number of deliveries so far, as far as the inbox's node knows.
         public var attempt = 1
@@ -344,7 +346,8 @@ public struct ClockStatus: Sendable {
     public var rows: [Row] = []
     /// The time interval on which a majority of the nodes' clocks agree.
     public var agreement: ClockAgreement?
-    /// The correction that the node adds to a wrong machine clock, in microseconds; otherwise 0.
+    /// The correction in microseconds that the node adds to the machine's clock if that clock is wrong;
+    /// otherwise 0.
     public var correction: Int64 = 0
 
     /// One node's estimates of the other nodes' clock offsets.

@@ -37,7 +37,10 @@ extension HTTPAPI {
             while let name = try reader.nextName() {
                 guard name == "a" || name == "b" else {
                     throw Problem(
-                        .unknownParameter, "unknown member \(readable(name.utf8)); a comparison has a and b"
+                        .unknownParameter,
+                        """
+                        unknown JSON member \(readable(name.utf8)); a comparison has only the members a and b
+                        """
                     ).with("parameter", .text(readable(name.utf8)))
                 }
                 try stamps[name, default: StampFields()].read(&reader)
@@ -48,7 +51,7 @@ extension HTTPAPI {
             throw StampFields.missing(stamps["a"] == nil ? "a" : "b")
         }
         guard let (order, kind) = try first.stamp(named: "a").compared(with: second.stamp(named: "b")) else {
-            throw Problem(.invalid, "a and b have no clock in common")
+            throw Problem(.invalid, "the timestamps a and b have no clock in common")
                 .with("errors", .errors([.init(field: "b", message: "has no clock in common with a")]))
         }
         return document(request) { json in

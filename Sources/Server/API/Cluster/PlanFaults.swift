@@ -7,7 +7,8 @@ import Primitives
 
 extension HTTPAPI {
     func planFault(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan {
-        // The change reaches the nodes within two seconds, but the timeout is still accepted and validated.
+        // The timeout is accepted and validated but not used, because a fault change reaches the nodes within
+        // two seconds.
         _ = try timeout(request.parameters)
         return FaultPlan(action: try action(route, request), traits: request.traits)
     }
@@ -145,7 +146,7 @@ private struct LinkFields {
             case "ttl": ttl = try parseDuration(&reader, named: name)
             case "corrupt", "bandwidth_bps":
                 guard try reader.double() == 0 else {
-                    throw Problem(.notImplemented, "the member \(name) is not supported yet")
+                    throw Problem(.notImplemented, "the JSON member \(name) is not supported yet")
                         .with("parameter", .text(name))
                 }
             default: throw Problem.unknownMember(name, among: Self.names)

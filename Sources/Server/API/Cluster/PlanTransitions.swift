@@ -124,7 +124,8 @@ extension TransitionRecord {
 }
 
 extension HTTPAPI {
-    /// Plans a stream of the transitions of `algorithm`, or else of the requested algorithms, or else of all.
+    /// Parses a request to stream state transitions. The stream covers `algorithm` if it is set, otherwise
+    /// the algorithms that the request names, and by default all algorithms.
     func planTransitions(_ request: RequestContext, of algorithm: String? = nil) throws(Problem) -> Plan {
         let parameters = request.parameters
         var query = TransitionQuery(algorithms: algorithm.map { [$0] } ?? [])

@@ -8,8 +8,8 @@ public import Primitives
 public struct GossipStatus: Sendable {
     /// The counters of the node's datagram socket.
     public struct Datagrams: Sendable {
-        /// Datagrams that the kernel accepted for sending, that it did not accept, and that were received and
-        /// accepted.
+        /// The numbers of datagrams that the kernel accepted for sending (`sent`), that the kernel refused
+        /// (`unsent`), and that this node received and accepted (`received`).
         public var sent, unsent, received: UInt64
         /// Dropped datagrams, by reason.
         public var rejected: [(reason: String, count: UInt64)]

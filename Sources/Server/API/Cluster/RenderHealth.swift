@@ -14,7 +14,11 @@ extension HTTPAPI {
                 let names = all.map(\.name).joined(separator: ", ")
                 return problem(
                     .noSuchRoute,
-                    detail: "\(query.kind.rawValue) has no check '\(readable(name.utf8))'; it has \(names)",
+                    detail:
+                        """
+                        the probe \(query.kind.rawValue) has no check '\(readable(name.utf8))'; its checks \
+                        are \(names)
+                        """,
                     traits: traits, context: context)
             }
             return text(
@@ -27,8 +31,8 @@ extension HTTPAPI {
             return problem(
                 .badRequest,
                 detail:
-                    "exclude names no check of \(query.kind.rawValue): '\(readable(name.utf8))'; "
-                    + "it has \(names)",
+                    "exclude names '\(readable(name.utf8))', which is not a check of "
+                    + "\(query.kind.rawValue); its checks are \(names)",
                 traits: traits, context: context)
         }
         let counted = all.filter { !query.excluded.contains($0.name) }

@@ -29,8 +29,11 @@ extension HTTPAPI {
             return json { write(status.participantState, of: name, to: &$0) }
         case .step(let step):
             return render(step, status.step, depth: status.inboxDepth, traits: traits, context: context)
-        case .backup: preconditionFailure("backups are served from their files")
-        case .verify: preconditionFailure("a verification is rendered when its round has ended")
+        case .backup:
+            preconditionFailure("a backup response must be served from the backup file, not rendered here")
+        case .verify:
+            preconditionFailure(
+                "the response to GET /verify must be rendered after the members' digests have been collected")
         case .doctor: preconditionFailure("the doctor's report is rendered after the peers have been queried")
         case .snapshot:
             return json { json in if let snapshot = status.snapshot { write(snapshot, to: &json) } }
@@ -308,7 +311,7 @@ extension NodeStatus {
         members.count { $0.alive == .alive && voters.contains($0.name) }
     }
 
-    /// The number of further voter failures after which an up-to-date majority would still remain.
+    /// The number of additional voters that can fail while an up-to-date majority remains.
     public var faultTolerance: Int {
         max(0, members.count { $0.health == .ok && voters.contains($0.name) } - quorum)
     }

@@ -9,7 +9,7 @@ import Store
 public struct Verification: Sendable {
     /// One member's verification status.
     public enum Status: String, Sendable {
-        /// The member's digest matches the majority's, or all reported digests.
+        /// The member's digest matches the majority's digest, or all reported digests are equal.
         case agrees
         /// The member's digest differs from the majority's.
         case diverged
@@ -32,7 +32,8 @@ public struct Verification: Sendable {
         let index: LogIndex?
         let digest: UInt64?
 
-        /// `index` is that of the digest, or the last one applied by a member that is behind.
+        /// Creates a result. `index` is the log index at which the digest was computed or, for a member that
+        /// is behind, its last applied index.
         public init(name: String, status: Status, index: LogIndex?, digest: UInt64?) {
             (self.name, self.status, self.index, self.digest) = (name, status, index, digest)
         }
@@ -44,7 +45,8 @@ public struct Verification: Sendable {
     /// Creates the result for this index.
     public init(index: LogIndex, members: [Member]) { (self.index, self.members) = (index, members) }
 
-    /// `consistent`, `diverged`, or `incomplete` if only digests are missing.
+    /// The overall result: `consistent`, `diverged`, or `incomplete` if no member has diverged but some
+    /// digests are missing.
     var result: String {
         if members.contains(where: { [.diverged, .undecided, .outOfService].contains($0.status) }) {
             return "diverged"
@@ -68,7 +70,7 @@ public struct Verification: Sendable {
         }
         guard problems.isEmpty else { return problems.joined(separator: "; ") }
         return members.count == 1
-            ? "the only member has no other to be compared with"
+            ? "the cluster has only one member, so there is no other replica to compare with"
             : "all \(members.count) members agree at index \(index)"
     }
 }

@@ -119,7 +119,7 @@ extension HTTPAPI {
             case .leaseEnded(let member): "the lease of '\(member)' ended before all parties arrived"
             case .reset: "it was reset"
             case .deleted: "it was deleted"
-            case .overtaken: "the next generation was released before all parties had left this one"
+            case .overtaken: "the next generation was released before all parties had left this generation"
             }
         let problem = Problem(
             .barrierBroken,
@@ -145,11 +145,14 @@ extension HTTPAPI {
         case .generationMismatch(let name, let current):
             Problem(
                 .otherGeneration,
-                "'\(name)' is at generation \(current), and keeps earlier arrivals for only one generation"
+                """
+                the barrier '\(name)' is at generation \(current), and remembers arrivals only as far back \
+                as the previous generation
+                """
             )
             .with("barrier", .text(name)).with("generation", .number(current))
         case .notArrived(let name, let member):
-            Problem(.notArrived, "'\(member)' has not arrived at the barrier '\(name)'")
+            Problem(.notArrived, "the member '\(member)' has not arrived at the barrier '\(name)'")
                 .with("barrier", .text(name)).with("member", .text(member))
         }
     }

@@ -61,7 +61,8 @@ extension RouteEntry {
             var fields = try RequestFieldDecoder(request, joinPattern, .parameters, api)
             var claim = ClaimMembership()
             try claim.fields(&fields)
-            // A plain join is also the heartbeat of a member that polls, so it cannot mean a new process.
+            // A member that polls also uses a join without `hold` or `lease` as its heartbeat. Such a join
+            // therefore must not be treated as a new process that replaces the member.
             guard try request.parameters.flag(.hold) || claim.lease != nil else {
                 return .write(try plan(claim.join, .post, request, api, allowsHold: true, render: render))
             }
@@ -109,8 +110,11 @@ extension RouteEntry {
         guard let group = keyspace.group(name) else { return .rejected(.group(.notFound(name))) }
         guard partition < group.partitions else {
             return .problem(
-                Problem(.badRequest, "the partitions of '\(name)' are 0 to \(group.partitions - 1)")
-                    .with("parameter", .text("partition")))
+                Problem(
+                    .badRequest,
+                    "the partitions of the group '\(name)' are numbered 0 to \(group.partitions - 1)"
+                )
+                .with("parameter", .text("partition")))
         }
         let current = keyspace.currentToken(ofPartition: partition, of: name)
         guard token == current else {
@@ -211,15 +215,27 @@ extension HTTPAPI {
         case .notFound(let name):
             Problem(.groupNotFound, "there is no group '\(name)'").with("group", .text(name))
         case .memberNotFound(let name, let worker):
-            Problem(.notAMember, "'\(worker)' is not a member of '\(name)'; it may have left or expired")
-                .with("group", .text(name)).with("worker", .text(worker))
+            Problem(
+                .notAMember,
+                """
+                the worker '\(worker)' is not a member of the group '\(name)'; the worker may have left or \
+                expired
+                """
+            )
+            .with("group", .text(name)).with("worker", .text(worker))
         case .generationMismatch(let named, let current):
-            Problem(.otherGeneration, "the member is at generation \(current), not \(named)")
-                .with("generation", .number(current))
+            Problem(
+                .otherGeneration,
+                "the group member is at generation \(current), but the request names generation \(named)"
+            )
+            .with("generation", .number(current))
         case .hasMembers(let name, let count):
             Problem(
                 .groupNotEmpty,
-                "'\(name)' has \(count) members; its partition count cannot change until they have left"
+                """
+                the group '\(name)' has \(count) members; its partition count cannot change until they have \
+                left
+                """
             ).with("group", .text(name)).with("members", .number(UInt64(count)))
         case .tooManyMembers(let count):
             Problem(.quotaExceeded, "the group has reached the limit of \(count) members")
@@ -229,15 +245,16 @@ extension HTTPAPI {
         }
     }
 
-    /// The message for a process whose membership was taken over.
+    /// Returns the error message for a worker process that was replaced by another process with the same
+    /// name.
     package static func fencedDetail(worker: String, group: String) -> String {
         "another process has joined '\(group)' as '\(worker)': stop all work, and do not join again"
     }
 }
 
 extension WritePlan {
-    /// A new process's join as older nodes understand it, for a cluster that is still being upgraded; nil for
-    /// any other write.
+    /// If this write joins a group and replaces an earlier process of the same name, returns the plain join
+    /// that older nodes understand, for use during a rolling upgrade. Nil for any other write.
     public var withoutFencing: WritePlan? {
         guard case .operation(.coordinate(.act(let action))) = change,
             let claim = action.value as? ClaimMembership, claim.lease == nil

@@ -6,7 +6,8 @@ public import Primitives
 public import Store
 public import WatchProtocol
 
-/// The content of a lock or election stream. Streams with equal views send identical bytes.
+/// The parameters that determine the content of a lock or election stream. Streams with equal parameters send
+/// identical bytes.
 public struct LockView: Hashable, Sendable {
     /// The watched lock or election.
     public let lock: LockID

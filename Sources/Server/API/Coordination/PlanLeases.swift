@@ -137,8 +137,8 @@ extension HTTPAPI {
         return try request.parameters.flag(.hold) ? holding(plan, request) : plan
     }
 
-    /// Turns a write into a hold stream, whose first line is the write's response. HEAD requests get no
-    /// stream.
+    /// Turns a write into a streaming response that keeps the lease alive while the client is connected. The
+    /// first line is the write's response. HEAD requests get no stream.
     private func holding(_ plan: WritePlan, _ request: RequestContext) throws(Problem) -> WritePlan {
         try rejectIdempotencyKey(request)
         var plan = plan

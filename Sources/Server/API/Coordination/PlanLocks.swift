@@ -85,7 +85,8 @@ extension HTTPAPI {
     private func proclaim(_ request: RequestContext) throws(Problem) -> WritePlan {
         let lock = try lockID(.election, request)
         guard request.parameters[.value] != nil else {
-            throw Problem(.badRequest, "proclaim needs value").with("parameter", .text("value"))
+            throw Problem(.badRequest, "proclaim needs the value parameter: the leader's new value").with(
+                "parameter", .text("value"))
         }
         let value = try text(.value, request.parameters, maximum: Store.Limits.lockValueBytes)
         return try change(ProclaimValue(lock, token: try token(request), value: value), request)

@@ -140,7 +140,8 @@ extension HTTPAPI {
 // MARK: - Hold streams
 
 extension HTTPAPI {
-    /// Turns a write's response into the head of a hold stream. The response body becomes the first line.
+    /// Turns a write's response into the head of a stream that keeps a lease alive (`hold`). The response
+    /// body becomes the first line.
     public func renderHold(_ response: HTTP.Response) -> HTTP.Response {
         var head = response
         head.setField("Content-Type", "application/x-ndjson")

@@ -17,8 +17,8 @@ extension HTTPAPI {
         }
         switch outcome {
         case .granted(let grant):
-            // A private lease starts with the grant. Reporting its full TTL keeps a replayed response
-            // identical.
+            // A lease that was created for this lock alone starts when the lock is granted. Reporting the
+            // lease's full TTL keeps a replayed response identical to the original.
             let remaining = grant.lease.isPrivate ? grant.lease.settings.timeToLive : nil
             return respond { write(grant, remaining: remaining, to: &$0) }
         case .proclaimed(let grant): return respond { write(grant, remaining: nil, to: &$0) }
@@ -47,7 +47,8 @@ extension HTTPAPI {
             return problem(lockProblem(rejection, context), traits: plan.traits, context: context)
         case .waiting:
             return problem(
-                .internal, detail: "the request is still waiting", traits: plan.traits, context: context)
+                .internal, detail: "a response was rendered for a lock request that is still waiting",
+                traits: plan.traits, context: context)
         }
     }
 
@@ -122,7 +123,7 @@ extension HTTPAPI {
         context.timeLeft?(grant.lease.timer)
     }
 
-    /// Writes a grant for its holder.
+    /// Writes the JSON that tells a client about the lock it was granted.
     private func write(_ grant: LockGrant, remaining: Int64?, to json: inout JSONWriter) {
         switch grant.lock.kind {
         case .lock:
@@ -146,7 +147,7 @@ extension HTTPAPI {
         json.field("acquired_revision", grant.revision.rawValue)
     }
 
-    /// Writes a holder for other clients.
+    /// Writes the JSON that describes a lock's holder to other clients.
     private func write(holder: LockGrant, remaining: Int64?, to json: inout JSONWriter) {
         let isElection = holder.lock.kind == .election
         json.field(isElection ? "candidate" : "owner", holder.owner)

@@ -10,7 +10,7 @@ extension Help {
         return text + "\nPermissions: \(grants)\n" + extra
     }
 
-    /// In the format of `parley role set --allow`.
+    /// The permissions for each help topic, in the format of `parley role set --allow`.
     private static let permissions = [
         "": "write,watch=kv acquire=leases write,acquire=queues:mail acquire=barriers:start "
             + "acquire,watch=locks:cron watch=elections:scheduler read=cluster write,acquire=participants "

@@ -1,4 +1,5 @@
-// The texts of / and /help. The lines can be pasted into a shell once P is set.
+// The help texts served at / and /help. The examples can be pasted into a shell once the variable P is set to
+// a node's URL.
 
 /// Plain-text help for curl users.
 enum Help {

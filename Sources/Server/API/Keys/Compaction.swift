@@ -1,4 +1,4 @@
-// Routes for the history retention settings.
+// Routes for the settings that limit how many old revisions are retained.
 
 import HTTP
 import JSON

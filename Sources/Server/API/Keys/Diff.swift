@@ -9,7 +9,7 @@ import Store
 public struct DiffQuery: Sendable {
     let range: KeyRange
     let from: HistoryPoint
-    /// Nil means the current revision.
+    /// The end of the diff; nil means the current revision.
     let to: HistoryPoint?
     let limit: Int
     /// Lists only keys after this one.
@@ -49,7 +49,8 @@ extension HTTPAPI {
         }
         guard let from else {
             throw Problem(
-                .badRequest, "from is required: a revision or a timestamp; to defaults to now"
+                .badRequest,
+                "the from parameter is required: a revision or a timestamp; the to parameter defaults to now"
             ).with("parameter", .text("from"))
         }
         let query = DiffQuery(
@@ -71,8 +72,10 @@ extension HTTPAPI {
             let end = to ?? keyspace.revision
             let start = try revision(query.from, of: .from, keyspace, context)
             guard start <= end else {
-                throw Problem(.badRequest, "from is revision \(start), which is after to, revision \(end)")
-                    .with("parameter", .text("from"))
+                throw Problem(
+                    .badRequest, "from (revision \(start)) must not be later than to (revision \(end))"
+                )
+                .with("parameter", .text("from"))
             }
             let page = try keyspace.differences(
                 in: query.range, from: start, to: end, limit: query.limit, after: query.after

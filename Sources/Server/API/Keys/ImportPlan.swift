@@ -1,5 +1,5 @@
-// An import in progress. Parsing, committing and reporting alternate in bounded steps, so that the size of
-// the body never decides how long the node's thread is busy.
+// The state of an import in progress. Parsing, committing and reporting alternate in bounded steps, so that a
+// large body cannot block the node's event loop for long.
 
 public import Primitives
 public import Store
@@ -38,9 +38,9 @@ public struct ImportPlan: Sendable {
     var report = ImportReport()
     /// The number of commands that have an outcome.
     var committed = 0
-    /// The outcome of the first command, if it decides the whole response.
+    /// The outcome of the first command, if that command failed in a way that fails the whole import.
     var rejection: BatchOutcome?
-    /// The error of all remaining lines, once no further command may be sent.
+    /// The error to report for all remaining lines, once the import has stopped sending commands.
     var skipReason: ProblemCode?
 
     /// The commands that are parsed and have no outcome yet.
@@ -61,7 +61,8 @@ public struct ImportPlan: Sendable {
         if let batch = reader.batches.first {
             return .commit(batch, idempotencyKey: idempotencyKey?.part(committed))
         }
-        // Until there is a command, keep the bad lines for the "no line can be imported" error.
+        // Until the first command is committed, keep the invalid lines: the "no line can be imported" error
+        // lists them.
         if committed > 0 { report.add(reader.takeReportableBadLines()) }
         guard reader.isAtEnd, committed == 0 || reader.badLines.isEmpty else { return .pause }
         if committed > 0 { report.finish(unlisted: reader.droppedBadLines) }

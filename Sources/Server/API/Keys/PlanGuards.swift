@@ -170,6 +170,6 @@ extension TransactionReader {
         return found
     }
 
-    /// In the order of `Transaction.Comparison`.
+    /// The JSON names of the comparison operators, in the order of the cases of `Transaction.Comparison`.
     private static let comparators = ["eq", "ne", "lt", "le", "gt", "ge"]
 }

@@ -39,7 +39,8 @@ struct ImportReader: Sendable {
     /// Complete commands and bad lines that have not been taken yet, in body order.
     private(set) var batches: [ImportPlan.Batch] = []
     private(set) var badLines: ArraySlice<BadLine> = []
-    /// Bad lines beyond ``ImportReport/maxListedFailures``, which are only counted.
+    /// The number of invalid lines beyond ``ImportReport/maxListedFailures``. These lines are counted but not
+    /// kept.
     private(set) var droppedBadLines = 0
     private var retainedBadLines = 0
     private let body: [UInt8]
@@ -104,7 +105,8 @@ struct ImportReader: Sendable {
         return taken
     }
 
-    /// Takes some of the bad lines that precede the command being collected.
+    /// Removes and returns a bounded number of the invalid lines that precede the command currently being
+    /// built.
     mutating func takeReportableBadLines() -> [BadLine] {
         takeBadLines(before: lines.first ?? .max, max: Self.linesPerStep)
     }
@@ -181,7 +183,8 @@ private struct LineFields {
     private var leaseID: String?
     private var timeToLive: Int64?
 
-    /// The key's lease: a private one if the line has a TTL, otherwise the named one.
+    /// The key's lease: a new lease for this key alone if the line has a TTL, otherwise the lease that the
+    /// line names.
     var lease: LeaseChoice? {
         timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existing($0) }
     }
@@ -245,6 +248,7 @@ private struct LineFields {
     private static func unknown(_ name: String) -> Problem {
         let shown = readable(name.utf8)
         return Problem(
-            .unknownParameter, "unknown member \(shown); a line has key and value, or their _b64 forms")
+            .unknownParameter,
+            "unknown JSON member \(shown); an import line has key and value, or key_b64 and value_b64")
     }
 }

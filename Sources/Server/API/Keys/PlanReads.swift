@@ -10,7 +10,7 @@ extension HTTPAPI {
         let parameters = request.parameters
         if try parameters.flag(.history) { return .read(try history(of: key, request)) }
         for name in [Parameter.limit, .cursor] where parameters[name] != nil {
-            throw Problem(.badRequest, "\(name.rawValue) can only be used with history")
+            throw Problem(.badRequest, "\(name.rawValue) can only be used with the history parameter")
         }
         var query = KeyQuery(key: key)
         query.revision = try parameters.revision(.rev)

@@ -362,7 +362,7 @@ struct Target {
 
     func range(_ limits: HTTPAPI.Limits) throws(Problem) -> KeyRange {
         guard isRange, key == nil, prefix == nil || (start == nil && end == nil) else {
-            throw Problem.invalid(path, "needs prefix, or start and end, and nothing else")
+            throw Problem.invalid(path, "needs either prefix or start and end, and cannot also have key")
         }
         for bound in [prefix, start, end] where bound?.count ?? 0 > limits.keyBytes {
             throw Problem(.badKey, "a range bound in \(path) is longer than \(limits.keyBytes) bytes")

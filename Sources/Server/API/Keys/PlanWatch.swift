@@ -10,7 +10,7 @@ public import WatchProtocol
 public struct WatchQuery: Sendable {
     /// The watch to start, which has at least one range.
     public let request: WatchRequest
-    /// The last revision that the client received, if it is resuming a stream.
+    /// The last revision that the client received, if the client is resuming a stream.
     var lastSeenRevision: Revision?
 }
 
@@ -70,8 +70,8 @@ extension HTTPAPI {
         return try parameters.revision(.from).map { .from($0) } ?? .now
     }
 
-    /// Parses `Last-Event-ID`. It overrides the URL's start, because a reconnecting browser repeats the
-    /// original URL.
+    /// Parses `Last-Event-ID`. This header overrides the start revision in the URL, because a reconnecting
+    /// browser repeats the original URL.
     private func lastSeen(_ request: RequestContext) throws(Problem) -> Revision? {
         guard let last = request.http.field("last-event-id") else { return nil }
         guard let revision = decimal(Array(last)), revision < .max else {

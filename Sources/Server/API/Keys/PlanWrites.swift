@@ -121,8 +121,8 @@ extension HTTPAPI {
             idempotencyKey: idempotencyKey ?? key, fences: try fences(request))
     }
 
-    /// Returns the write's guard and the header or parameter that set it. Two conditions are rejected,
-    /// because ignoring one would weaken the check that the client intended.
+    /// Returns the write's precondition and the header or parameter that set it. A request with two
+    /// preconditions is rejected, because ignoring one would weaken the check that the client intended.
     private func condition(_ requestContext: RequestContext) throws(Problem) -> (
         condition: Precondition?, source: WritePlan.Condition?
     ) {

@@ -28,8 +28,8 @@ extension HTTPAPI {
         return response
     }
 
-    /// Converts a rejected import command to a problem. A stale fencing token never becomes valid again, so
-    /// later commands fail the same way.
+    /// Converts a rejected import command to a problem. If the cause is a stale fencing token, all later
+    /// commands fail the same way, because such a token never becomes valid again.
     fileprivate static func importProblem(_ rejection: Rejection) -> Problem {
         switch rejection {
         case .keyReused: keyReused
@@ -44,7 +44,8 @@ extension HTTPAPI {
 
 /// The body of the response to an import, written as the results arrive in the order of the lines.
 struct ImportReport: Sendable {
-    /// Further failed lines are only counted: an error can be a hundred times as long as its line.
+    /// The maximum number of failed lines that the response lists. Further failures are only counted, because
+    /// an error can be a hundred times as long as the input line.
     static let maxListedFailures = 100_000
 
     private enum Result {

@@ -35,7 +35,8 @@ extension HTTPAPI {
             return render(plan, at: at, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         let canWait = plan.wait != nil && !isFinal
-        // Server-sent event streams report this error in the stream instead.
+        // Reject a client that has seen a revision which this cluster never reached. Server-sent event
+        // streams report that error inside the stream instead.
         if !plan.traits.flags.contains(.events),
             let problem = Self.otherHistory(than: plan.knownRevision, keyspace.revision, context)
         {
@@ -155,9 +156,9 @@ extension HTTPAPI {
         if let row {
             return row.modRevision > after || (row.modRevision < after && after < keyspace.firstRevision)
         }
-        // The key is absent, which is a change if it was deleted after `after`. If that history was
-        // compacted, assume that it was. With `after` 0 the client has seen no version and is waiting for the
-        // key to be created.
+        // The key is absent, which counts as a change if the key was deleted after revision `after`. If those
+        // revisions were compacted, assume such a deletion. With `after` 0, the client has seen no version
+        // and is waiting for the key to be created.
         if after == .zero { return false }
         if after < keyspace.compactRevision { return true }
         return !keyspace.history(of: query.key, after: after, limit: 1).changes.isEmpty

@@ -54,7 +54,11 @@ extension HTTPAPI {
             json.field("outcome", "pending")
             json.field(
                 "detail",
-                "it has not been applied so far; POST /requests/{id}/cancel ensures that it never will be")
+                """
+                the request has not been applied so far; POST /requests/{id}/cancel ensures that it never \
+                will be
+                """
+            )
         }
     }
 }

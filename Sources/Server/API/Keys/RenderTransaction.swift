@@ -168,8 +168,8 @@ extension HTTPAPI {
         }
     }
 
-    /// Returns a step's JSON path, such as `then[1].txn.then[0]`. The rejection does not record which branch
-    /// ran, so `ops` is used where it could be either.
+    /// Returns the JSON path of a transaction's operation, such as `then[1].txn.then[0]`. The rejection does
+    /// not record which branch ran, so the path says `ops` where the branch could be `then` or `else`.
     private static func field(_ indexPath: [Int], of transaction: Transaction) -> String {
         var components: [String] = []
         var current: Transaction? = transaction

@@ -22,8 +22,8 @@ extension HTTPAPI {
             head.body += Array("id: \(keyspace.revision)\n".utf8) + line(problem, .events, context: context)
             request.start = .from(keyspace.revision.next)
         }
-        // Report a future start revision immediately, so that a client can notice that the cluster has a
-        // different history.
+        // Report a start revision in the future immediately, so that the client can notice that the cluster
+        // was restored or recreated.
         if request.filter.format == .lines, case .from(let revision) = request.start,
             revision > keyspace.revision.next
         {
@@ -35,7 +35,8 @@ extension HTTPAPI {
         return traits.flags.contains(.isHead) ? .response(head) : .watch(head, request)
     }
 
-    /// Returns the error for a start revision that is compacted or belongs to a different history.
+    /// Returns the error for a start revision that was compacted, or that dates from before the cluster was
+    /// restored or recreated.
     private func startProblem(
         in query: WatchQuery, _ keyspace: borrowing Keyspace, _ context: ResponseContext
     ) -> Problem? {

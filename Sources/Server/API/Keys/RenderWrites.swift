@@ -42,7 +42,7 @@ extension HTTPAPI {
             guard let rendered = render(coordinated: outcome, plan: plan, context: context) else { break }
             return rendered
         case .rejected(.compacted(let compact, _)):
-            // The history is already no longer than the client asked to keep.
+            // The store already retains no more revisions than the client asked to keep, so report success.
             if case .compactKeeping = plan.change, case .compact = plan.responseKind {
                 return render(compactedTo: compact, plan: plan, context: context)
             }
@@ -53,7 +53,8 @@ extension HTTPAPI {
         case .batch: break
         }
         return problem(
-            .internal, detail: "the outcome does not belong to the request", traits: plan.traits,
+            .internal, detail: "the store returned an outcome that does not match the type of the request",
+            traits: plan.traits,
             context: context)
     }
 
@@ -77,7 +78,8 @@ extension HTTPAPI {
         return response
     }
 
-    /// Renders the outcome of a coordination command; nil if it does not match the plan.
+    /// Renders the outcome of a coordination command; nil if the outcome does not match the type of the
+    /// request.
     private func render(
         coordinated outcome: CoordinationOutcome, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response? {
@@ -189,7 +191,8 @@ extension HTTPAPI {
         case .futureRevision(let current): return Self.future(current)
         case .transaction(let reason):
             guard case .transaction(let transaction) = plan.responseKind else {
-                return Problem(.internal, "the outcome does not belong to the request")
+                return Problem(
+                    .internal, "the store returned an outcome that does not match the type of the request")
             }
             return Self.problem(reason, of: transaction)
         case .coordination(let rejection): return Self.problem(rejection)

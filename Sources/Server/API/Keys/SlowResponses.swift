@@ -4,7 +4,8 @@ import Primitives
 import Store
 
 extension Array {
-    /// The first elements whose sizes fit into `bytes` together, but at least one.
+    /// Returns the longest prefix whose total size is at most `bytes`. The prefix always includes the first
+    /// element.
     func prefix(bytes: Int, size: (Element) -> Int) -> [Element] {
         var total = 0
         let end = firstIndex {

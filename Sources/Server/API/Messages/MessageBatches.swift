@@ -15,7 +15,8 @@ extension HTTPAPI {
     func planMessages(_ request: RequestContext) throws(Problem) -> Plan {
         try rejectRoutingParameters(request, unless: "a single logged message")
         guard request.parameters[.wait] == nil else {
-            throw Problem(.badRequest, "wait is for a single message").with("parameter", .text("wait"))
+            throw Problem(.badRequest, "wait can only be used with a single message, not with a list").with(
+                "parameter", .text("wait"))
         }
         var messages: [MessagePlan] = []
         do {

@@ -12,8 +12,8 @@ public enum MessageDelivery: String, Sendable, CaseIterable {
     case stubborn
     /// Resent until it is acknowledged. It arrives exactly once if both processes stay up.
     case reliable
-    /// Stored in the Raft log until it is consumed or its TTL expires. It survives a crash of the sender, the
-    /// recipient and any minority (section 2.4.5 of that book).
+    /// Stored in the Raft log until it is consumed or its TTL expires. The message survives a crash of the
+    /// sender, the recipient and any minority of nodes (Cachin, Guerraoui and Rodrigues, section 2.4.5).
     case logged
 }
 
@@ -39,7 +39,8 @@ public struct MessageRecord: Sendable, Equatable {
         case delivered
         /// The recipient consumed the message.
         case acked
-        /// The TTL expired. The message may have arrived; a logged one was not consumed.
+        /// The TTL expired. The message may still have arrived. With `delivery=logged`, this state means that
+        /// the message was not consumed.
         case expired
         /// The recipient's process ended before it replied, or its inbox was removed before the message was
         /// consumed. The message may have been read.
@@ -68,7 +69,8 @@ public struct MessageRecord: Sendable, Equatable {
     public struct Recipient: Sendable, Equatable {
         /// The recipient's name, as the client wrote it.
         public var name: String
-        /// The recipient node, or the participant's home node; nil if the name is unknown.
+        /// The recipient node, or the node that hosts the recipient participant's inbox; nil if the name is
+        /// unknown.
         public var node: NodeID?
         /// The current delivery state.
         public var state: State
@@ -121,7 +123,7 @@ public struct MessageRecord: Sendable, Equatable {
     public var stamp = Stamp()
     /// The idempotency key, if any.
     public var idempotencyKey: IdempotencyKey?
-    /// The user that sent it; nil without authentication.
+    /// The user that sent the message; nil without authentication.
     public var user: String?
     /// The status for each recipient.
     public var recipients: [Recipient] = []
@@ -187,14 +189,14 @@ public struct MessagePlan: Sendable, Equatable {
 }
 
 extension WritePlan {
-    /// The logged message that this write sends, if any.
+    /// The message that this write stores in the Raft log, if any.
     public var message: MessagePlan? {
         guard case .message(let message, _) = responseKind else { return nil }
         return message
     }
 
-    /// Sets a logged message's send timestamps, and the context that this node passes to the recipients' home
-    /// nodes.
+    /// Sets the send timestamps of a message that is stored in the Raft log, and the context that this node
+    /// passes to the nodes that host the recipients' inboxes.
     public mutating func setSendContext(_ stamp: Stamp, context: [UInt8]) {
         guard case .message(var message, let names) = responseKind,
             case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage

@@ -31,7 +31,7 @@ public struct EventPlan: Sendable {
 public struct EventQuery: Sendable, Equatable {
     /// The topic to include; nil includes all.
     public var topic: String?
-    /// Selects events that reached this node after this one; nil selects all retained events.
+    /// Selects events that reached this node after the event with this ID; nil selects all retained events.
     public var after: EventID?
 
     /// Creates a query.
@@ -53,9 +53,9 @@ public enum EventOutcome: Sendable {
 public struct EventView: Sendable {
     /// The event, with the user's payload as its body.
     public var event: Event
-    /// The logical timestamps of its publication.
+    /// The logical timestamps of the event's publication.
     public var stamp: Stamp
-    /// The name of the node that published it.
+    /// The name of the node that published the event.
     public var origin: String
 
     /// Creates a view.
@@ -197,7 +197,7 @@ extension HTTPAPI {
         return json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
             write(view, to: &json)
-            // Only the origin gets receipts from the other nodes.
+            // Only the node that published the event gets receipts from the other nodes.
             json.field("coverage", isOrigin ? "receipts" : "own")
             json.name("reached")
             json.beginArray()

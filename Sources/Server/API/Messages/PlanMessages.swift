@@ -27,7 +27,8 @@ extension HTTPAPI {
         return try plan(try message(fields, request), request)
     }
 
-    /// Plans a logged message as a write, and any other as a send over the peer links.
+    /// Returns a write for a message with `delivery=logged`. Any other message is sent directly over the peer
+    /// links.
     private func plan(_ message: MessagePlan, _ request: RequestContext) throws(Problem) -> Plan {
         guard message.delivery == .logged else {
             try rejectRoutingParameters(request, unless: "delivery=logged", allowsIdempotencyKey: true)
@@ -38,7 +39,9 @@ extension HTTPAPI {
         case .all: names = settings.memberNames.filter { $0 != settings.nodeName }
         case .named(let named): names = named
         }
-        guard !names.isEmpty else { throw Problem(.badRequest, "there is no other node to send it to") }
+        guard !names.isEmpty else {
+            throw Problem(.badRequest, "there is no other node to send the message to")
+        }
         let recipients = try names.map { (name) throws(Problem) in
             let inbox = name.hasPrefix("node:") ? String(name.dropFirst(5)) : name
             guard Store.Limits.isValidName(inbox) else { throw Self.participantNotFound(name) }

@@ -54,8 +54,8 @@ extension HTTPAPI {
     /// The maximum size of a state, in bytes.
     static let maxStateBytes = 64 << 10
 
-    /// Plans `PUT /participants/{participant}`. The receiving node becomes the home of a new or moving
-    /// participant.
+    /// Parses `PUT /participants/{participant}`. If the participant is new or is moving, the node that
+    /// receives the request will host its inbox and state.
     func planRegisterParticipant(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try participantName(request)
         guard !name.hasPrefix("node:"), name != "*", !settings.memberNames.contains(name) else {
@@ -122,13 +122,18 @@ extension HTTPAPI {
         case .evicted(let since):
             Problem(
                 .stateForgotten,
-                "the home node of '\(readable(name.utf8))' has no states from before \(since.text)"
+                """
+                the node that hosts the participant '\(readable(name.utf8))' has no states from before \
+                \(since.text)
+                """
             ).with("since", .text(since.text))
         }
     }
 
     static func stateTooLarge(_ count: Int) -> Problem {
-        Problem(.contentTooLarge, "a state must be at most \(maxStateBytes) bytes; this one has \(count)")
+        Problem(
+            .contentTooLarge,
+            "a participant's state must be at most \(maxStateBytes) bytes; this one has \(count)")
     }
 
     func participantName(_ request: RequestContext) throws(Problem) -> String {
@@ -178,9 +183,12 @@ extension HTTPAPI {
                 json.field("participant", name)
             }
         case .sent, .consumed:
-            // Sent messages are rendered elsewhere, and consumed ones have no write plan.
+            // These outcomes are not expected here: sent messages are rendered elsewhere, and no client write
+            // request produces a `consumed` outcome.
             return problem(
-                .internal, detail: "the outcome does not belong to the request", traits: plan.traits,
+                .internal,
+                detail: "the store returned an outcome that does not match the type of the request",
+                traits: plan.traits,
                 context: context)
         }
     }
@@ -256,7 +264,7 @@ extension HTTPAPI {
 }
 
 extension LocalPlan.View {
-    /// The participant whose home node must serve the request; nil if any node can.
+    /// The participant whose hosting node must serve the request; nil if any node can serve it.
     public var participant: String? {
         switch self {
         case .inbox(let query): query.participant

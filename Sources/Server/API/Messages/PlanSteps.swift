@@ -10,9 +10,9 @@ import Store
 public struct ParticipantStep: Sendable, Equatable {
     /// The participant that takes the step.
     public let participant: String
-    /// The messages to remove from its inbox.
+    /// The messages to remove from the participant's inbox.
     public let consumedIDs: [RequestID]
-    /// Its new state, as JSON; nil keeps the current one.
+    /// The participant's new state, as JSON; nil keeps the current state.
     public let state: [UInt8]?
     /// The messages to send. Each is reliable and has one recipient.
     public let messages: [MessagePlan]
@@ -46,7 +46,7 @@ public enum StepError: Error, Sendable, Equatable {
 }
 
 extension LocalPlan.View {
-    /// The participants whose home nodes must be resolved before the request runs.
+    /// The participants whose hosting nodes must be looked up before the request runs.
     public var names: [String] {
         if case .step(let step) = self { return [step.participant] + step.messages.flatMap(\.names) }
         return participant.map { [$0] } ?? []
@@ -121,7 +121,8 @@ extension HTTPAPI {
                 write(outcome.stamp, to: &json)
                 json.endObject()
             }
-        case nil: preconditionFailure("the step was not attempted")
+        case nil:
+            preconditionFailure("a response was rendered for a participant step that was never attempted")
         }
     }
 
@@ -138,8 +139,8 @@ extension HTTPAPI {
         case .logged(let id):
             Problem(
                 .badRequest,
-                "message \(id) is logged, and a step only consumes in-memory messages; use POST "
-                    + "/inbox/{participant}/ack"
+                "message \(id) is stored in the Raft log, and a step only consumes in-memory messages; "
+                    + "use POST /inbox/{participant}/ack"
             ).with("id", .text(id.description))
         case .noRecipient(let name): participantNotFound(name)
         case .full(let name): inboxFull(name)

@@ -8,7 +8,7 @@ import Primitives
 public struct GlobalSnapshot: Sendable {
     /// A participant or node and its published state.
     public struct Process: Sendable {
-        /// The process's name, and the name of its home node.
+        /// The process's name, and the name of the node that hosts the process.
         public var name, home: String
         /// The last published state, if any.
         public var state: ParticipantState?
@@ -38,9 +38,9 @@ public struct GlobalSnapshot: Sendable {
 
     /// A process that is missing from the snapshot.
     public struct MissingProcess: Sendable {
-        /// The process's name, and the name of its home node.
+        /// The process's name, and the name of the node that hosts the process.
         public var name, home: String
-        /// The reason why it is missing.
+        /// The reason why the process is missing from the snapshot.
         public var reason: GlobalSnapshotGap
 
         package init(name: String, home: String, reason: GlobalSnapshotGap) {

@@ -74,8 +74,8 @@ extension HTTPAPI {
             + "restored or recreated; read the data again"
     }
 
-    /// Returns that message as a problem, or nil if the cluster may have reached `known`. Only a linearizable
-    /// read can tell, because this node may be behind.
+    /// Returns an error if the client has seen revision `known` but this cluster never reached it; otherwise
+    /// nil. Only a linearizable read can detect this, because this node may be behind.
     static func otherHistory(
         than known: Revision, _ current: Revision, _ context: ResponseContext
     ) -> Problem? {

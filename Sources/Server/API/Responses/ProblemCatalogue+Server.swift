@@ -4,14 +4,14 @@ extension ProblemCode {
     static let serverErrors: [Entry] = [
         entry(
             .internal, "internal", 500, "Internal error", applied: .unknown, retry: .withIdempotencyKey,
-            cause: "A bug in the server.", remedy: "Report it with the request id.",
+            cause: "A bug in the server.", remedy: "Report the bug, and include the request id.",
             example: "(none known)"),
         entry(
             .notImplemented, "not_implemented", 501, "Not implemented",
             cause:
                 "This version recognises the method, parameter or header but does not support it. It "
                 + "is rejected because ignoring it would change the meaning of the request.",
-            remedy: "Remove it if the request does not need it.",
+            remedy: "Remove the unsupported method, parameter or header if the request does not need it.",
             example: "curl '$P/kv/a?as_of=1'"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
@@ -34,7 +34,10 @@ extension ProblemCode {
         entry(
             .outOfService, "out_of_service", 503, "Out of service", retry: .safe,
             cause: "The node's data differ from the cluster's, so it serves only diagnostics.",
-            remedy: "Use another node. The detail and parley doctor say how to repair this one.",
+            remedy:
+                """
+                Use another node. The error's detail field and parley doctor explain how to repair this node.
+                """,
             example: "(a replica that has diverged)"),
         entry(
             .overloaded, "overloaded", 503, "Overloaded", retry: .safe,

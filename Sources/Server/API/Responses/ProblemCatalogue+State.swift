@@ -11,7 +11,7 @@ extension ProblemCode {
             .lockHeld, "lock_held", 409, "Lock held",
             cause:
                 "Another client holds the lock or is ahead in the queue; see holder and queue_position.",
-            remedy: "Wait for it with wait=30s, or try again after Retry-After.",
+            remedy: "Wait for the lock with wait=30s, or try again after Retry-After.",
             example: "curl -X POST '$P/locks/deploy/acquire?owner=b'"),
         entry(
             .electionLost, "election_lost", 409, "Election lost",
@@ -29,7 +29,7 @@ extension ProblemCode {
             cause:
                 "The token is not the holder's: the lease expired, the resource was released or "
                 + "forcibly freed, or the token belongs to another resource.",
-            remedy: "Stop the work that depends on it, and acquire it again.",
+            remedy: "Stop the work that depends on the resource, and acquire the resource again.",
             example: "curl -X POST '$P/locks/deploy/renew?token=1'"),
         entry(
             .transferRefused, "transfer_refused", 409, "Transfer refused",
@@ -50,7 +50,7 @@ extension ProblemCode {
         entry(
             .queueNotEmpty, "queue_not_empty", 409, "Queue not empty",
             cause: "The order of a queue can't be changed while it has messages.",
-            remedy: "Receive them all, or delete them: curl -X DELETE $P/queues/mail/messages",
+            remedy: "Receive all messages, or delete them: curl -X DELETE $P/queues/mail/messages",
             example: "curl $P/queues/mail -d 1; "
                 + "curl -X PUT $P/queues/mail --json '{\"order\":\"priority\"}'"),
         entry(
@@ -69,13 +69,13 @@ extension ProblemCode {
         entry(
             .taskFinished, "task_finished", 409, "Task finished",
             cause: "The task has already completed, failed or been cancelled, so it cannot be cancelled.",
-            remedy: "Get its result from /tasks/{id}.",
+            remedy: "Get the task's result from /tasks/{id}.",
             example: "curl -X DELETE $P/tasks/t-12"),
         entry(
             .jobFinished, "job_finished", 409, "Job finished",
             cause: "The job has reached its quorum of parts, failed or been cancelled, so its remaining "
                 + "parts are no longer needed.",
-            remedy: "Stop working on it, and get its result from /jobs/{id}.",
+            remedy: "Stop working on the job, and get its result from /jobs/{id}.",
             example: "curl -X POST '$P/jobs/j-12/parts/claim?worker=w1'"),
         entry(
             .partDone, "part_done", 409, "Part done",
@@ -86,14 +86,15 @@ extension ProblemCode {
             .barrierBroken, "barrier_broken", 409, "Barrier broken",
             cause: "Not all parties of this generation will arrive: a party's lease ended, or the barrier "
                 + "was reset or deleted.",
-            remedy: "Agree on how to recover, then have one party reset it: POST /barriers/{name}/reset",
+            remedy:
+                "Agree on how to recover, then have one party reset the barrier: POST /barriers/{name}/reset",
             example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&wait=60s' & "
                 + "curl -X POST $P/barriers/b/reset"),
         entry(
             .otherGeneration, "other_generation", 409, "Other generation",
             cause: "The barrier or group member is at a different generation than the one in the request.",
-            remedy: "The response has the current generation. At a barrier, omit generation= to use it. A "
-                + "group member should read its assignment before it acknowledges.",
+            remedy: "The response has the current generation. At a barrier, omit generation= to use the "
+                + "current one. A group member should read its assignment again before it calls sync.",
             example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&generation=9'"),
         entry(
             .notArrived, "not_arrived", 409, "Not arrived",
@@ -103,7 +104,7 @@ extension ProblemCode {
         entry(
             .requestCancelled, "request_cancelled", 409, "Request cancelled",
             cause: "The request was cancelled before it was applied.",
-            remedy: "To apply it anyway, send it with a new idempotency key.",
+            remedy: "To apply the request anyway, send it with a new idempotency key.",
             example: "curl -X POST $P/requests/key:k1/cancel; "
                 + "curl -X PUT -H 'Idempotency-Key: k1' $P/kv/a -d 1"),
         entry(
@@ -115,12 +116,15 @@ extension ProblemCode {
             .lastAdministrator, "last_administrator", 409, "Last administrator",
             cause: "The change would leave no user with the role admin and a password or non-expiring "
                 + "token, so users could no longer be managed.",
-            remedy: "Give the role and a password to another user first.",
+            remedy: "Give the admin role and a password to another user first.",
             example: "curl -X DELETE $P/auth/users/root"),
         entry(
             .noAdministrator, "no_administrator", 409, "No administrator",
             cause: "There are no users yet, and the first one has to be an administrator.",
-            remedy: "Create one, and save the token that is returned: curl -X POST $P/auth/bootstrap",
+            remedy:
+                """
+                Create an administrator, and save the token that is returned: curl -X POST $P/auth/bootstrap
+                """,
             example: "curl -X PUT '$P/auth?enabled=true'"),
         entry(
             .upgradeUnfinished, "upgrade_unfinished", 409, "Upgrade unfinished", retry: .safe,
@@ -128,7 +132,10 @@ extension ProblemCode {
                 "A node runs a release that does not support this request, or has not been seen since "
                 + "startup.",
             remedy:
-                "level_waits_for in GET /cluster lists those nodes. Upgrade or start them, then try again.",
+                """
+                level_waits_for in GET /cluster lists the nodes that block the upgrade. Upgrade or start \
+                them, then try again.
+                """,
             example: "curl -X POST $P/auth/bootstrap"),
         entry(
             .compacted, "compacted", 410, "Compacted",
@@ -139,7 +146,7 @@ extension ProblemCode {
             .stateForgotten, "state_forgotten", 410, "State forgotten",
             cause: "A participant's home node keeps its newest 100 states, and none from before the node "
                 + "restarted or became its home.",
-            remedy: "Read all participants at the time in since, or later.",
+            remedy: "Read all participants at or after the time in the response field since.",
             example: "curl '$P/participants/a/state?at=2026-01-01T00:00:00Z'"),
         entry(
             .lengthRequired, "length_required", 411, "Length required",
@@ -175,23 +182,25 @@ extension ProblemCode {
         entry(
             .contentTooLarge, "content_too_large", 413, "Content too large",
             cause: "A body or value exceeds its limit. Values may be at most 1.5 MiB.",
-            remedy: "Split it. The limits are in /info.", example: "curl -T big.iso $P/kv/big"),
+            remedy: "Split the data into smaller requests or values. GET /info lists the limits.",
+            example: "curl -T big.iso $P/kv/big"),
         entry(
             .uriTooLong, "uri_too_long", 414, "URI too long", cause: "The request line is over 8 KiB.",
             remedy: "Use a shorter key or fewer parameters.", example: "(a key of 9,000 characters)"),
         entry(
             .unsupportedMediaType, "unsupported_media_type", 415, "Unsupported media type",
             cause: "The body is compressed, or has a media type that this path does not accept.",
-            remedy: "Send it uncompressed; for JSON use curl --json.",
+            remedy: "Send the body uncompressed; for JSON use curl --json.",
             example: "curl -X PUT -H 'Content-Encoding: gzip' $P/kv/a -d 1"),
         entry(
             .expectationFailed, "expectation_failed", 417, "Expectation failed",
             cause: "The Expect header asks for something other than 100-continue.",
-            remedy: "Remove the header.", example: "curl -H 'Expect: miracles' $P/version"),
+            remedy: "Remove the Expect header.", example: "curl -H 'Expect: miracles' $P/version"),
         entry(
             .notLeader, "not_leader", 421, "Not the leader", retry: .safe,
             cause: "This node is not the leader, and forward=never forbids forwarding the request.",
-            remedy: "Send it to leader_url.", example: "curl -X PUT '$P/kv/a?forward=never' -d 1"),
+            remedy: "Send the request to the URL in the response field leader_url.",
+            example: "curl -X PUT '$P/kv/a?forward=never' -d 1"),
         entry(
             .misdirectedHost, "misdirected_host", 421, "Misdirected host",
             cause: "The Host header is not one of this node's allowed hosts.",
@@ -206,11 +215,12 @@ extension ProblemCode {
         entry(
             .invalid, "invalid", 422, "Invalid",
             cause: "The request is well formed, but has invalid fields; errors lists them.",
-            remedy: "Correct the fields listed in errors.", example: "curl -X POST '$P/kv/text?op=incr'"),
+            remedy: "Correct the fields named in the response's errors list.",
+            example: "curl -X POST '$P/kv/text?op=incr'"),
         entry(
             .circularDependency, "circular_dependency", 422, "Circular dependency",
             cause: "The tasks' after dependencies form a cycle. No task was added.",
-            remedy: "Remove one of the dependencies between the tasks listed in circle.",
+            remedy: "Remove one of the dependencies between the tasks that the response field circle lists.",
             example: "curl $P/tasks --json "
                 + "'{\"tasks\":[{\"kind\":\"k\",\"name\":\"a\",\"after\":[\"a\"]}]}'"),
         entry(
@@ -223,7 +233,7 @@ extension ProblemCode {
             .unsuitedResult, "unsuited_result", 422, "Unsuited result",
             cause: "The result has the wrong type for the job's combine function, such as a string for "
                 + "sum. The part stays claimed.",
-            remedy: "Send a result of the type that the detail names, with the same token.",
+            remedy: "Send a result of the type that the error's detail field names, with the same token.",
             example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d '\"text\"'"),
         entry(
             .rateLimited, "rate_limited", 429, "Too many requests", retry: .safe,

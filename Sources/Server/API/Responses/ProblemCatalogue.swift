@@ -14,13 +14,16 @@ extension ProblemCode {
         entry(
             .badRequest, "bad_request", 400, "Bad request",
             cause: "A parameter has an invalid value, or parts of the request conflict.",
-            remedy: "See the detail, which names the parameter or header.",
+            remedy: "See the error's detail field, which names the parameter or header.",
             example: "curl '$P/kv?prefix=a&start=b'"),
         entry(
             .badJSON, "bad_json", 400, "Bad JSON",
             cause: "The body is not a single JSON document of the shape that this path expects.",
             remedy:
-                "The detail gives the byte offset. Numbers must be exact, and member names must be unique.",
+                """
+                The error's detail field gives the byte offset. Numbers must be exact, and member names must \
+                be unique.
+                """,
             example: "curl $P/messages --json '{\"to\":'"),
         entry(
             .unknownParameter, "unknown_parameter", 400, "Unknown parameter",
@@ -56,7 +59,7 @@ extension ProblemCode {
             cause: "The timestamp is further ahead of this node's clock than max_clock_skew_ms allows.",
             remedy:
                 """
-                Check the clocks of both machines. GET /clock/now reports whether this node's is \
+                Check the clocks of both machines. GET /clock/now reports whether this node's clock is \
                 synchronized.
                 """,
             example: "curl $P/clock/observe --json '{\"hlc\":\"2999-01-01T00:00:00.000Z/0000\"}'"),
@@ -69,8 +72,8 @@ extension ProblemCode {
         entry(
             .permissionDenied, "permission_denied", 403, "Permission denied",
             cause: "The user is authenticated, but no role grants the permission, or a role denies it.",
-            remedy: "action and resource name the missing permission. An administrator can add it to a "
-                + "role with PUT /auth/roles/{role}.",
+            remedy: "The response fields action and resource name the missing permission. An administrator "
+                + "can add the permission to a role with PUT /auth/roles/{role}.",
             example: "curl -u reader $P/kv/a -X PUT -d 1"),
         entry(
             .originDenied, "origin_denied", 403, "Origin denied",
@@ -90,7 +93,11 @@ extension ProblemCode {
         entry(
             .certificateNeeded, "certificate_needed", 403, "Certificate needed",
             cause: "The node was started with --tls-client-ca, and the client presented no certificate.",
-            remedy: "Get a certificate from that CA and present it: curl --cert me.crt --key me.key.",
+            remedy:
+                """
+                Get a certificate from the CA in --tls-client-ca and present it: curl --cert me.crt --key \
+                me.key.
+                """,
             example: "curl --cacert ca.crt https://127.0.0.1:7071/kv/a"),
         entry(
             .unprovenPeer, "unproven_peer", 403, "Unproven peer",
@@ -113,12 +120,12 @@ extension ProblemCode {
         entry(
             .requestNotFound, "request_not_found", 404, "Request not found",
             cause: "No request with that idempotency key was applied within the last day.",
-            remedy: "Send the request with the key; it will be applied once.",
+            remedy: "Send the request with that idempotency key; the request will be applied only once.",
             example: "curl $P/requests/key:never-used"),
         entry(
             .queueNotFound, "queue_not_found", 404, "Queue not found",
             cause: "No queue has that name. A queue is created by its first message, or by PUT.",
-            remedy: "List the queues with /queues, or create it: curl -X PUT $P/queues/mail",
+            remedy: "List the queues with /queues, or create the queue: curl -X PUT $P/queues/mail",
             example: "curl -X POST $P/queues/absent/receive"),
         entry(
             .taskNotFound, "task_not_found", 404, "Task not found",
@@ -129,7 +136,7 @@ extension ProblemCode {
         entry(
             .workerNotFound, "worker_not_found", 404, "Worker not found",
             cause: "No worker is registered under that name, or its lease has ended.",
-            remedy: "Register it: curl -X PUT '$P/workers/w1?ttl=30s'",
+            remedy: "Register the worker: curl -X PUT '$P/workers/w1?ttl=30s'",
             example: "curl -X DELETE $P/workers/nobody"),
         entry(
             .scheduleNotFound, "schedule_not_found", 404, "Schedule not found",
@@ -148,13 +155,18 @@ extension ProblemCode {
         entry(
             .groupNotFound, "group_not_found", 404, "Group not found",
             cause: "No group has that name: it was never created, or was deleted.",
-            remedy: "List the groups with /groups, or create it: curl -X PUT '$P/groups/g?partitions=64'",
+            remedy:
+                "List the groups with /groups, or create the group: curl -X PUT '$P/groups/g?partitions=64'",
             example: "curl -X POST '$P/groups/absent/join?worker=w1'"),
         entry(
             .notAMember, "not_a_member", 404, "Not a member",
             cause: "The worker has not joined the group, or was evicted because it was silent for its ttl "
                 + "or did not confirm a revocation in time. It owns no partitions.",
-            remedy: "Stop all work on its partitions, then join: curl -X POST '$P/groups/g/join?worker=w1'",
+            remedy:
+                """
+                Stop all work on the worker's partitions, then join: curl -X POST \
+                '$P/groups/g/join?worker=w1'
+                """,
             example: "curl -X POST '$P/groups/g/sync?worker=stranger&generation=1'"),
         entry(
             .memberFenced, "member_fenced", 409, "Member fenced",
@@ -165,12 +177,12 @@ extension ProblemCode {
             .participantNotFound, "participant_not_found", 404, "Participant not found",
             cause: "No node or registered participant has that name. The participant's lease may have "
                 + "ended.",
-            remedy: "Register it: curl -X PUT '$P/participants/a?ttl=30s'",
+            remedy: "Register the participant: curl -X PUT '$P/participants/a?ttl=30s'",
             example: "curl $P/inbox/nobody"),
         entry(
             .barrierNotFound, "barrier_not_found", 404, "Barrier not found",
             cause: "No barrier has that name: it never existed, was deleted or has expired.",
-            remedy: "Create it with PUT, or pass parties= when arriving.",
+            remedy: "Create the barrier with PUT, or pass parties= when arriving.",
             example: "curl -X POST '$P/barriers/absent/arrive?member=w1'"),
         entry(
             .lockNotFound, "lock_not_found", 404, "Lock not found",
@@ -180,7 +192,7 @@ extension ProblemCode {
         entry(
             .semaphoreNotFound, "semaphore_not_found", 404, "Semaphore not found",
             cause: "No semaphore has that name: it was never created, or was deleted.",
-            remedy: "Create it with PUT /semaphores/{name}?permits=5.",
+            remedy: "Create the semaphore with PUT /semaphores/{name}?permits=5.",
             example: "curl -X POST $P/semaphores/none/acquire"),
         entry(
             .noLeaderElected, "no_leader_elected", 404, "No leader elected",
@@ -198,27 +210,27 @@ extension ProblemCode {
         entry(
             .snapshotNotFound, "snapshot_not_found", 404, "Snapshot not found",
             cause: "This node has no snapshot with that name. Each node keeps only its own two newest.",
-            remedy: "List them with GET /snapshots. GET /snapshots/latest creates one if necessary.",
+            remedy: "List the snapshots with GET /snapshots. GET /snapshots/latest creates one if necessary.",
             example: "curl $P/snapshots/1-1"),
         entry(
             .eventNotFound, "event_not_found", 404, "Event not found",
             cause:
                 "This node has no event with that id: it has not arrived yet, has expired, or never existed.",
-            remedy: "List the events with /events, or query the node that published it.",
+            remedy: "List the events with /events, or query the node that published the event.",
             example: "curl $P/events/1-18f2a-7"),
         entry(
             .messageNotFound, "message_not_found", 404, "Message not found",
             cause: "This node did not send a message with that id, or no longer has its record. In a "
                 + "step: the message is not in the inbox.",
-            remedy: "Query the node that accepted the message, which Parley-Node in its response names. "
-                + "GET /inbox/{participant} lists an inbox.",
+            remedy: "Query the node that accepted the message; the Parley-Node header of the response to "
+                + "the send names that node. GET /inbox/{participant} lists an inbox.",
             example: "curl $P/messages/01JDABCDEFGHJKMNPQRSTVWXYZ"),
         entry(
             .userNotFound, "user_not_found", 404, "User not found", cause: "No user has that name.",
             remedy: "List the users with /auth/users.", example: "curl $P/auth/users/nobody"),
         entry(
             .roleNotFound, "role_not_found", 404, "Role not found", cause: "No role has that name.",
-            remedy: "List the roles with /auth/roles, or create it with PUT /auth/roles/{role}.",
+            remedy: "List the roles with /auth/roles, or create the role with PUT /auth/roles/{role}.",
             example: "curl $P/auth/roles/none"),
         entry(
             .tokenNotFound, "token_not_found", 404, "Token not found",
@@ -237,7 +249,7 @@ extension ProblemCode {
         entry(
             .requestTimeout, "request_timeout", 408, "Request timeout", retry: .safe,
             cause: "The complete request did not arrive in time, so it was not processed.",
-            remedy: "Send it again on a new connection.",
+            remedy: "Send the request again on a new connection.",
             example: "(a client that stalls in the middle of a request)"),
     ]
 }

@@ -53,7 +53,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case groupNotFound
     /// The worker is not a member of the group.
     case notAMember
-    /// Another process has taken over the group membership.
+    /// Another process has joined the group under this member's name.
     case memberFenced
     /// There is no such participant.
     case participantNotFound
@@ -95,7 +95,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case electionLost
     /// The semaphore has too few available permits.
     case noPermits
-    /// The token is not the holder's.
+    /// The fencing token does not belong to the current holder.
     case notHolder
     /// Leadership can't move to that member now.
     case transferRefused

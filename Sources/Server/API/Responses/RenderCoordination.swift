@@ -19,9 +19,11 @@ extension HTTPAPI {
         case .member(let rejection): problem(rejection)
         case .access(let rejection): problem(rejection)
         case .historyBounds(let minimum, let maximum):
-            Problem(.invalid, "min_revisions would be \(minimum), more than max_revisions, \(maximum)").with(
-                "errors", .errors([.init(field: "min_revisions", message: "is more than max_revisions")]))
-        case .lock: Problem(.internal, "the outcome does not belong to the request")
+            Problem(.invalid, "min_revisions (\(minimum)) would be more than max_revisions (\(maximum))")
+                .with(
+                    "errors", .errors([.init(field: "min_revisions", message: "is more than max_revisions")]))
+        case .lock:
+            Problem(.internal, "the store returned an outcome that does not match the type of the request")
         case .outcomeEvicted:
             Problem(
                 .outcomeUnknown,

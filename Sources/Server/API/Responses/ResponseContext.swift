@@ -67,7 +67,8 @@ public struct ResponseContext: Sendable {
     /// Whether the response is rendered off the event loop, and so may be slow.
     public var isOffloaded = false
 
-    /// This node's wall-clock time, for rejecting future timestamps. If nil, only the store's time is used.
+    /// This node's wall-clock time, for rejecting future timestamps. If nil, only the time recorded in the
+    /// replicated store is used.
     public var time: WallTime?
 
     /// Creates a context with the fields that every response needs.

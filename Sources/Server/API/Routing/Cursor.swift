@@ -18,7 +18,8 @@ struct CursorPosition: Sendable, Equatable {
         case difference(from: Revision, after: [UInt8])
     }
 
-    /// The revision of the first page; 0 for an open-ended history, which is append-only.
+    /// The revision at which the first page was read; 0 for a listing of a key's versions with no upper
+    /// bound, since new versions are only appended.
     let revision: Revision
     let anchor: Anchor
 

@@ -7,7 +7,7 @@ import Primitives
 import Store
 
 extension RouteEntry {
-    /// Converts a request for this route to a plan.
+    /// Parses a request for this route into a ``Plan``, the work that the node must do.
     typealias Planner = @Sendable (HTTPAPI, RequestContext) throws(Problem) -> Plan
 
     /// The source of an action's fields, apart from those in the path.
@@ -125,8 +125,8 @@ extension RouteEntry {
             form.retry = RetryPlan(row: row, wait: wait, emptyOutcome: .done(nothing))
         }
         var plan = try api.write(.operation(.act(action)), .act(form), request)
-        // Ignore `return=minimal`: no other client gets the items that were handed out, so the body must
-        // include them.
+        // Ignore `Prefer: return=minimal`. The items that this request receives go to no other client, so the
+        // response body must include them.
         if A.emptyOutput != nil { plan.traits.flags.remove(.minimal) }
         return allowsHold ? try api.applyingHoldParameter(plan, request) : plan
     }
@@ -178,7 +178,7 @@ extension RouteEntry {
 
 /// A read that carries its own rendering closure.
 public struct ReadQuery: Sendable {
-    /// The row whose change ends a wait; if nil, any key change may end it.
+    /// The store row whose change ends the long poll; if nil, a change to any key may end it.
     var awaitedRow: RowKey?
     let render: @Sendable (HTTPAPI, borrowing Keyspace, RequestTraits, ResponseContext, Bool) -> ReadResult
 

@@ -61,8 +61,8 @@ struct ExactNumber: Equatable, Comparable {
 
 /// A sum of many numbers, without rounding.
 struct ExactSum {
-    /// The uncarried digit sum for each power of ten, lowest first. The extra columns hold the carry from the
-    /// maximum number of job parts.
+    /// The sum of the digits at each power of ten, lowest first, before carries are propagated. The extra
+    /// columns leave room for the carry when the maximum number of job parts is summed.
     private var columns = [Int](repeating: 0, count: 2 * ExactNumber.exponentLimit + 8)
 
     mutating func add(_ number: ExactNumber) {

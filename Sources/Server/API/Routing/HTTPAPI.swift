@@ -1,10 +1,12 @@
-// Converts HTTP requests to plans. Most go through the router. Single-key requests, which are almost all of a
-// node's load, take a fast path to the same functions.
+// Parses HTTP requests into ``Plan`` values, which describe the work that the node must do. Most routes are
+// matched by the router. Single-key requests, which are almost all of a node's load, skip the router but use
+// the same parsing functions.
 
 public import HTTP
 public import Primitives
 
-/// The HTTP API. It converts requests to plans and outcomes to responses, without doing any I/O.
+/// The HTTP API. It parses requests into ``Plan`` values and renders their outcomes as responses, without
+/// doing any I/O.
 public struct HTTPAPI: Sendable {
     /// The API's configuration.
     public struct Settings: Sendable {
@@ -113,7 +115,8 @@ public struct HTTPAPI: Sendable {
         storage = Storage(settings, storage.hosts, storage.router)
     }
 
-    /// Returns the plan for a request. The plan takes over the body, which is not read again.
+    /// Parses a request into the work that the node must do. The returned ``Plan`` takes over the request
+    /// body, which is not read again.
     public func plan(for request: HTTP.Request) -> Plan { planAndRoute(for: request).plan }
 
     /// Like ``plan(for:)``, but also returns the matched route for metrics, or nil if none matched.
@@ -126,7 +129,8 @@ public struct HTTPAPI: Sendable {
         var route: RouteIndex?
         do {
             let plan = try plan(for: request, defersBody: defersBody, traits: &traits, route: &route)
-            // Requests with other methods were checked before their bodies were parsed.
+            // A safe method such as GET can still have side effects, so check its origin now. Requests with
+            // unsafe methods were checked before their bodies were parsed.
             if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
             return (plan, route)
         } catch {

@@ -36,10 +36,11 @@ extension HTTPAPI {
         return String(decoding: key, as: UTF8.self)
     }
 
-    /// Rejects an idempotency key on a hold stream, because a stream cannot be replayed.
+    /// Rejects an idempotency key on a request with `hold`, because its streaming response cannot be
+    /// replayed.
     func rejectIdempotencyKey(_ request: RequestContext) throws(Problem) {
         guard request.http.field("idempotency-key") != nil else { return }
-        throw Problem(.badRequest, "a hold stream does not support Idempotency-Key")
+        throw Problem(.badRequest, "a request that holds a lease open does not support Idempotency-Key")
             .with("header", .text("Idempotency-Key"))
     }
 }

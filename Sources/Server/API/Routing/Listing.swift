@@ -97,7 +97,10 @@ struct Listing {
         guard !tooMany else {
             throw Problem(
                 .invalid,
-                "more than \(maximum) keys can't be sorted by \(query.sort.rawValue); narrow the range"
+                """
+                the range has more than \(maximum) keys, too many to sort by \(query.sort.rawValue); narrow \
+                the range
+                """
             ).with("errors", .errors([.init(field: "sort", message: "the range has too many keys")]))
         }
         let sorted = Self.sorted(found, by: query.sort, descending: query.descending)

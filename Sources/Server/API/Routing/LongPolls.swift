@@ -1,10 +1,11 @@
-// The rows that long polls wait for, so that a change wakes only the affected requests.
+// Determines the store rows that each long poll waits for, so that a change wakes only the affected requests.
 
 public import Primitives
 public import Store
 
 extension ReadPlan {
-    /// The coordination row whose change ends the wait; nil for reads of keys.
+    /// The store row (of a lock, queue or similar resource) whose change ends the wait; nil for reads of
+    /// keys.
     public var awaitedRow: RowKey? {
         switch target {
         case .tasks(let query):
@@ -27,7 +28,8 @@ extension ReadPlan {
 }
 
 extension WritePlan {
-    /// The rows whose change makes a retry worthwhile. A task claim has one for each of its kinds.
+    /// The store rows whose change makes a retry worthwhile. A task claim waits for one row per task kind
+    /// that it accepts.
     public var awaitedRows: [RowKey] {
         if case .task(let form) = responseKind, let kinds = form.claim?.kinds, kinds.count > 1 {
             return Set(kinds).sorted().map { RowKey(.taskLane, $0) }

@@ -7,7 +7,8 @@ import Store
 /// A request's query parameters. Each appears at most once and is accepted by the route.
 struct Parameters {
     private var values: [(name: Parameter, value: [UInt8])] = []
-    /// `Prefer: wait=30` (RFC 7240). As a preference, it is ignored where it does not apply.
+    /// The wait time from a header such as `Prefer: wait=30` (RFC 7240). Routes that cannot wait ignore it,
+    /// because it is only a preference.
     var preferredWait: Instant.TimeAmount?
     /// `Prefer: redirect`.
     var prefersRedirect = false

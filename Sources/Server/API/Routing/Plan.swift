@@ -39,7 +39,8 @@ public enum Plan: Sendable {
     case fault(FaultPlan)
     /// Hash a password or generate a token, then commit and apply the write.
     case secret(SecretPlan)
-    /// The body is not parsed yet: authenticate the client, then plan again.
+    /// The request body has not been parsed yet. The node must authenticate the client first, and then parse
+    /// the request again.
     case deferred(RouteIndex)
 }
 
@@ -119,7 +120,8 @@ public struct WritePlan: Sendable {
         indirect case task(TaskRequestInfo)
         indirect case job(JobRequestInfo)
         case participant
-        /// Includes the recipients' names as the client wrote them. Boxed so that other writes stay small.
+        /// A message that is stored in the Raft log, with the recipients' names as the client wrote them.
+        /// Boxed so that other writes stay small.
         indirect case message(MessagePlan, [String])
     }
 
@@ -142,7 +144,7 @@ public struct WritePlan: Sendable {
     /// The request's path and query, for the location of a redirect.
     public var target: [UInt8]
     var responseKind: ResponseKind
-    /// Where the condition came from, for the detail of a 412.
+    /// The header or parameter that set the write's precondition, for the error message of a 412 response.
     let condition: Condition?
     /// If set, the granted lease is kept alive while the client stays connected.
     public var hold: HoldPlan?
@@ -250,7 +252,7 @@ public struct ReadPlan: Sendable {
     /// The time to read at, instead of a revision.
     var at: WallTime?
 
-    /// Whether the read needs the history as well as the current state.
+    /// Whether the read needs past revisions as well as the current state.
     public var needsHistory: Bool {
         if at != nil { return true }
         return switch target {
@@ -263,8 +265,8 @@ public struct ReadPlan: Sendable {
         }
     }
 
-    /// The latest revision that the client claims to have seen. A cluster that never reached it has a
-    /// different history, because it was restored or recreated.
+    /// The latest revision that the client claims to have seen. If the cluster never reached that revision,
+    /// the cluster has been restored or recreated since.
     public var knownRevision: Revision {
         let seen: Revision? =
             switch target {
@@ -451,7 +453,7 @@ public struct InboxStream: Sendable, Equatable {
 public struct TransferPlan: Sendable {
     /// The name of the transferee; nil selects the most up-to-date member.
     public let to: String?
-    /// How long to wait until the new leader has committed.
+    /// How long to wait for the new leader to commit an entry.
     public let wait: Instant.TimeAmount
     /// How to handle the request if another node is the leader.
     public let routing: Routing

@@ -1,8 +1,8 @@
-// Classifies plans for the checks that all routes share. The switches have no default, so that a new kind of
-// plan has to be classified.
+// Classifies parsed requests for the checks that all routes share. The switches have no default case, so that
+// every new case of ``Plan`` has to be classified.
 
 extension Plan {
-    /// Whether executing the plan changes anything, regardless of the request's method.
+    /// Whether executing the request changes anything, regardless of its HTTP method.
     package var hasSideEffects: Bool {
         switch self {
         case .response, .read, .messageRecord, .transitions, .audit: false
@@ -17,7 +17,8 @@ extension Plan {
         }
     }
 
-    /// Whether the plan only reports on the node and its peers: it changes and reveals no client data.
+    /// Whether the request only reports on the node and its peers, and neither changes nor reveals client
+    /// data.
     package var isNodeStatus: Bool {
         switch self {
         case .response: true
@@ -39,7 +40,7 @@ extension LocalPlan.View {
             false
         // Even without `ack=auto`, reading an inbox counts as a delivery attempt.
         case .inbox, .acknowledge, .publishState, .step, .snapshot, .clock(.tick), .clock(.observe): true
-        // These write a checkpoint, or make every node hash its state.
+        // These requests have side effects: they write a checkpoint, or make every node hash its state.
         case .backup(.create), .backup(.fetch(.none, _)), .verify: true
         }
     }

@@ -31,7 +31,8 @@ extension HTTPAPI {
                 .with("header", .text("Parley-Fence"))
         }
         if request.parameters[.fence] != nil {
-            throw Problem(.badRequest, "\(reason) does not support fence").with("parameter", .text("fence"))
+            throw Problem(.badRequest, "\(reason) does not support the fence parameter").with(
+                "parameter", .text("fence"))
         }
     }
 

@@ -49,7 +49,8 @@ struct HostRules: Sendable {
         if let referer = request.field("referer") {
             let parts = referer.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             let origin = referer[..<(parts.count > 2 ? parts[2].endIndex : referer.endIndex)]
-            // After a redirect through another site the Referer may be this node's own.
+            // After a redirect through another site, the Referer may still name this node. Trust a
+            // same-origin Referer only if there is no Sec-Fetch-Site header.
             if site == nil { return try check(origin: origin, of: request) }
             if isListed(String(decoding: origin, as: UTF8.self)) { return }
         }
@@ -71,7 +72,8 @@ struct HostRules: Sendable {
         corsOrigins.contains(origin.lowercased()) || corsOrigins.contains("*")
     }
 
-    /// PowerShell calls itself Mozilla too, but sends no `Accept-Language`.
+    /// Whether a browser sent the request. PowerShell's `User-Agent` also starts with Mozilla, but PowerShell
+    /// sends no `Accept-Language`.
     private static func isFromBrowser(_ request: HTTP.Request) -> Bool {
         request.field("user-agent")?.starts(with: "Mozilla/".utf8) == true
             && request.field("accept-language") != nil

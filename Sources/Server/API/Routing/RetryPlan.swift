@@ -20,7 +20,7 @@ extension WritePlan {
         case .act(let form): return form.retry
         case .task(let form):
             guard let claim = form.claim, let wait = claim.wait, wait > .zero else { return nil }
-            // A claim for several kinds is woken by a task of any kind.
+            // A claim that accepts several task kinds is woken by a new task of any kind.
             let row =
                 claim.kinds.count == 1 ? RowKey(.taskLane, claim.kinds[0]) : RowKey(.taskLane)
             return RetryPlan(row: row, wait: wait, emptyOutcome: .coordinated(.task(.claimed([]))))
@@ -33,8 +33,8 @@ extension WritePlan {
         }
     }
 
-    /// Whether a retry could succeed, as far as this node knows. Ready tasks may be of other kinds or need
-    /// other labels.
+    /// Whether a retry could succeed, as far as this node knows. The retry may still find nothing, because
+    /// the ready tasks may be of other kinds or need other labels.
     public func retryMaySucceed(in keyspace: borrowing Keyspace) -> Bool {
         if case .job(let form) = responseKind, let claim = form.claim {
             return keyspace.hasPart(of: claim.job, for: claim.worker)

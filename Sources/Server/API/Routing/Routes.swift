@@ -154,7 +154,7 @@ extension RouteEntry {
             .listTasks, .get, "/tasks", .read(.tasks, .parameter(.kind)),
             Parameter.freshness + [.state, .kind, .limit, .cursor]),
         route(.addTask, .post, "/tasks", .of(AddTask.self, .some), Parameter.fenced),
-        // Must precede `/tasks/{task}`, which would also match.
+        // This route must precede `/tasks/{task}`, which would also match `/tasks/watch`.
         route(.watchTasks, .get, "/tasks/watch", .watch(.tasks), [.subject, .after, .max, .wait]),
         route(
             .claimTasks, .post, "/tasks/claim", .of(ClaimTasks.self, .some),

@@ -23,8 +23,8 @@ func signedDecimal(_ text: some Collection<UInt8>) -> Int64? {
     return magnitude == UInt64(Int64.max) + 1 ? .min : Int64(exactly: magnitude).map { -$0 }
 }
 
-/// Parses a duration such as `250ms`, `1h30m` or a bare number of seconds. Commands hold milliseconds, so a
-/// finer one is rejected rather than rounded to zero.
+/// Parses a duration such as `250ms`, `1h30m` or a bare number of seconds. Commands store whole milliseconds,
+/// so a finer duration is rejected rather than rounded to zero.
 func parseDuration(_ text: [UInt8]) -> Instant.TimeAmount? {
     guard let duration = Instant.TimeAmount(parsing: text) else { return nil }
     return duration.nanoseconds % 1_000_000 == 0 || duration.nanoseconds == .max ? duration : nil

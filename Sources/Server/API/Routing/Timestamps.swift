@@ -29,7 +29,8 @@ private func daysOf(_ month: Int, _ year: Int) -> Int {
 
 /// Returns the days since 1970, following Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms".
 private func days(_ year: Int, _ month: Int, _ day: Int) -> Int {
-    // The year 0 begins before the era that the algorithm counts from.
+    // Add one 400-year cycle to keep the year non-negative: the algorithm's years start in March, so January
+    // and February of year 0 would fall in year -1.
     let shifted = (month <= 2 ? year - 1 : year) + 400
     let yearOfEra = shifted % 400
     let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1

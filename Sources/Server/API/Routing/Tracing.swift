@@ -1,5 +1,5 @@
-// W3C Trace Context: reads the caller's trace from a request and reports it in the response. The runtime
-// propagates it in between. Parley never starts a trace itself.
+// W3C Trace Context: reads the caller's trace context from a request and reports it in the response. The node
+// runtime propagates the context while it handles the request. Parley never starts a trace itself.
 
 public import HTTP
 public import Primitives

@@ -80,7 +80,8 @@ enum NewTasks {
         } catch { throw problem(error, list) }
     }
 
-    /// Every task in a cycle is referenced by name, so it has one.
+    /// Returns the error for a dependency cycle. Every task in a cycle has a name, because another task
+    /// refers to it by name.
     private static func problem(_ cycle: TaskBatch.DependencyCycle, _ list: [TaskReader]) -> Problem {
         let names = cycle.indices.compactMap { list[$0].name }
         var json = JSONWriter()
@@ -98,7 +99,7 @@ struct TaskReader {
     /// The context of the task, which determines its allowed fields.
     enum Context {
         case single
-        /// At this index in a batch.
+        /// The task is at this index in a list of tasks that are added together.
         case listed(Int)
         case scheduled
 

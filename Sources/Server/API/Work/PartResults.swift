@@ -1,5 +1,5 @@
-// The JSON results of a job's parts, and how they are combined. They are kept as they were sent, so that no
-// number loses precision.
+// The JSON results of a job's parts, and the functions that combine them. Results are kept as they were sent,
+// so that no number loses precision.
 
 import JSON
 import Store

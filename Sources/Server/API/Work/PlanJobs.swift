@@ -113,7 +113,9 @@ extension HTTPAPI {
     private func partNumber(_ request: RequestContext) throws(Problem) -> UInt32 {
         let text = try request.secondName("part number")
         guard let number = UInt32(text), text == "\(number)" else {
-            throw Problem(.badRequest, "a part must be a number from 0, not '\(readable(text.utf8))'")
+            throw Problem(
+                .badRequest, "a part number must be a whole number of 0 or more, not '\(readable(text.utf8))'"
+            )
         }
         return number
     }
@@ -161,7 +163,8 @@ private struct JobReader {
         let count = parts.count
         guard count > 0 else { throw Problem.invalid("parts", "must not be empty") }
         guard count <= Store.Limits.jobParts else {
-            throw Problem.invalid("parts", "would number \(count), but the limit is \(Store.Limits.jobParts)")
+            throw Problem.invalid(
+                "parts", "would have \(count) entries, but the limit is \(Store.Limits.jobParts)")
         }
         var job = NewJob(parts)
         switch quorum {
@@ -237,7 +240,7 @@ private struct JobReader {
         return .list(parts)
     }
 
-    /// `{"range":[0,1000],"size":100}`
+    /// Parses a job's `split` object, such as `{"range":[0,1000],"size":100}`.
     private static func range(_ reader: inout JSONReader) throws -> NewJob.Parts {
         var (bounds, size): ([Int64], UInt64) = ([], 1)
         try reader.beginObject()

@@ -30,7 +30,8 @@ extension HTTPAPI {
                 "cron",
                 "'\(readable(word.utf8))' is not one of @hourly, @daily, @midnight, @weekly, @monthly, "
                     + "@yearly and @annually")
-        case .neverFires: Problem(.neverFires, "there is no such day in any year")
+        case .neverFires:
+            Problem(.neverFires, "the cron expression never fires: there is no such day in any year")
         }
     }
 }

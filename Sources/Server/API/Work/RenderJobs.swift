@@ -17,7 +17,7 @@ extension HTTPAPI {
             return jobProblem(
                 .jobNotFound, id, nil, "there is no job \(id); it may have finished and been removed")
         case .partNotFound(let id, let part, let count):
-            return jobProblem(.partNotFound, id, part, "\(id) has parts from 0 to \(count - 1)")
+            return jobProblem(.partNotFound, id, part, "job \(id) has parts from 0 to \(count - 1)")
         case .notHolder(let id, let part, let token):
             return jobProblem(
                 .notHolder, id, part, "part \(part) of \(id) is not claimed with token \(token)")
@@ -26,7 +26,8 @@ extension HTTPAPI {
                 .partDone, id, part,
                 "part \(part) of \(id) was completed under another claim, whose result is kept")
         case .finished(let id, let state):
-            return jobProblem(.jobFinished, id, nil, "\(id) is already \(state)").with("state", .text(state))
+            return jobProblem(.jobFinished, id, nil, "job \(id) is already \(state)").with(
+                "state", .text(state))
         case .incompatibleResult(let id, let part, let combination, let kind):
             let expected =
                 switch combination {

@@ -13,10 +13,10 @@ extension HTTPAPI {
             Problem(.taskNotFound, "there is no task \(id); it may have finished and been removed")
                 .with("task", .text(id.description))
         case .notHolder(let id, let token):
-            Problem(.notHolder, "\(id) is not claimed with token \(token)")
+            Problem(.notHolder, "task \(id) is not claimed with token \(token)")
                 .with("task", .text(id.description))
         case .finished(let id, let state):
-            Problem(.taskFinished, "\(id) is already \(state.rawValue)")
+            Problem(.taskFinished, "task \(id) is already \(state.rawValue)")
                 .with("task", .text(id.description)).with("state", .text(state.rawValue))
         case .unknownDependency(let id): .invalid("after", "names the unknown task \(id)")
         case .startTooLate: .invalid("run_at", "is more than a year ahead")

@@ -86,7 +86,7 @@ final class AuditRecorder: LoopComponent {
         }
     }
 
-    /// Queues this turn's records for the audit file.
+    /// Queues the records of this event loop iteration for the audit file.
     private func flush() {
         let count = auditTrail.lastPosition
         auditTrail.flushBursts(at: wall)

@@ -66,7 +66,8 @@ final class AuditFile: Sendable {
         if accepted < records.count { queue.lost.add(UInt64(records.count - accepted), ordering: .relaxed) }
     }
 
-    /// Opens the path again after log rotation. If the queue is full, the next write does that.
+    /// Makes the writer reopen the file after log rotation. If the queue is full, the writer reopens the file
+    /// at its next write instead.
     func reopen() { _ = queue.records.post(.reopen) }
 
     /// Flushes the queued records and stops the thread, waiting at most one second.
@@ -91,7 +92,7 @@ private struct OpenAuditFile: ~Copyable {
         try systemCall("fstat") { fstat(number, &status) }
         guard status.st_mode & S_IFMT == S_IFREG else { throw SystemError(code: EINVAL, call: "open") }
         guard try file.lock() else { throw SystemError(code: EBUSY, call: "flock") }
-        // logrotate may have created it.
+        // The file may have been created by logrotate, with wider permissions.
         FilePermissions.closeToOthers(descriptor: number)
         // A process that was killed during a write may have left a partial last line.
         let size = Int64(status.st_size)
@@ -146,7 +147,7 @@ private struct AuditWriter: ~Copyable {
     private var file: OpenAuditFile?
     private var lines: [UInt8] = []
     private var lineCount: UInt64 = 0
-    /// The number of lost records that the file has already reported.
+    /// The number of lost records for which the file already contains a notice.
     private var reportedLost: UInt64 = 0
     private var hasFailed = false
 

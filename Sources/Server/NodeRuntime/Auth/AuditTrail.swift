@@ -1,4 +1,4 @@
-// The most recent mutating requests and rejected requests.
+// An in-memory record of the most recent mutating requests and rejected requests.
 import API
 import Primitives
 import Store
@@ -59,17 +59,17 @@ final class AuditTrail: StreamableLog {
 
     /// The rejections of one address within one second.
     private struct RejectionBurst {
-        /// The maximum number that are recorded individually. Without it, one client's rejections could
-        /// displace everything else in the file.
+        /// The maximum number of rejections that are recorded individually. Without this limit, one client's
+        /// rejections could displace everything else in the audit file.
         static let maxRecorded = 20
 
         var count = 0
-        /// The newest rejection that was only counted.
+        /// The newest rejection that was counted but not recorded individually.
         var last: AuditRecord?
     }
 
     static let topic = StreamTopic.audit
-    /// Differs for each process of the node.
+    /// Identifies this run of the node; it changes with each restart.
     private let process: UInt64
     private var changes = RecordRing(), rejections = RecordRing()
     /// The rejections of the current second, by address.
@@ -77,7 +77,8 @@ final class AuditTrail: StreamableLog {
     private var second: Int64 = 0
     /// The total number of records ever appended.
     private(set) var lastPosition: UInt64 = 0
-    /// The records of this turn that are not yet queued for the file; nil if there is no audit file.
+    /// The records of this event loop iteration that are not yet queued for the audit file; nil if there is
+    /// no audit file.
     private(set) var unwritten: [AuditRecord]?
 
     init(process: UInt64, hasFile: Bool) {
@@ -97,7 +98,8 @@ final class AuditTrail: StreamableLog {
         }
     }
 
-    /// At the end of each second, records how many rejections were only counted.
+    /// At the end of each second, adds a record with the number of rejections that were not recorded
+    /// individually.
     func flushBursts(at time: WallTime) {
         guard time.milliseconds / 1_000 != second else { return }
         second = time.milliseconds / 1_000

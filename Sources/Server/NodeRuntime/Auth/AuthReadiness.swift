@@ -29,10 +29,10 @@ struct AuthReadiness {
     /// The end of the grace period in which a leader may still contact the node.
     private var graceEnd = Instant.never
 
-    /// For a node whose state must not be served before a leader confirms it.
+    /// Creates the policy for a node whose state must not be served before a leader confirms it.
     init() {}
 
-    /// For a node whose state was readable by every client when it stopped.
+    /// Creates the policy for a node whose state was readable by every client when the node last stopped.
     init(publicIndex: LogIndex, graceEnd: Instant) {
         if publicIndex > .zero { (self.publicIndex, self.graceEnd) = (publicIndex, graceEnd) }
     }

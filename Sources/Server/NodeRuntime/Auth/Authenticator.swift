@@ -58,8 +58,9 @@ final class Authenticator: EnvironmentAccess {
         self.rateLimits = rateLimits
     }
 
-    /// Whether a request may go on; else it was refused, or goes on later. `isFresh` says that this node
-    /// knows of every user and right that there was when the request came.
+    /// Returns whether a request may proceed now. If not, the request was rejected or will resume later.
+    /// `isFresh` means that this node has applied every change to users and permissions that was committed
+    /// before the request arrived.
     func authorize(_ pending: PendingAuthorization, on handle: RequestHandle, isFresh: Bool = false) -> Bool {
         guard core.node.replica.keyspace.access.isEnabled || pending.route.entry.isAuthRoute,
             let required = requiredPermissions(of: pending.request, pending.plan, pending.route)
@@ -135,8 +136,8 @@ final class Authenticator: EnvironmentAccess {
         return true
     }
 
-    /// The fast path for a request with the same token as the previous one, while permissions are unchanged.
-    /// Returns false, with no side effects, if it does not apply.
+    /// The fast path for a request that has the same token as the previous request on its connection, while
+    /// permissions are unchanged. Returns false, with no side effects, if the fast path does not apply.
     func authorizeCached(
         _ request: Request, _ plan: Plan, _ route: RouteIndex, on handle: RequestHandle
     ) -> Bool {
@@ -182,8 +183,8 @@ final class Authenticator: EnvironmentAccess {
         core.step(.read(token: token, deadline: now + .seconds(5)))
     }
 
-    /// Authorizes a request again after the node has caught up. If it could not catch up, it uses its local
-    /// state.
+    /// Authorizes a request again after the node has tried to catch up with the leader. If catching up
+    /// failed, the node's local state is used.
     func retry(_ pending: PendingAuthorization, on handle: RequestHandle, failure: ProblemCode = .noLeader) {
         guard transport.isWaiting(handle),
             permissions.knowsAuthState || allowsBeforeCatchUp(pending, on: handle, after: failure),
@@ -310,7 +311,8 @@ final class Authenticator: EnvironmentAccess {
         return false
     }
 
-    /// A client that can read the data directory has the node's state anyway.
+    /// Whether the request carries the recovery token. A client that can read this token from the data
+    /// directory can read the node's whole state anyway.
     private func hasRecoveryToken(_ request: Request) -> Bool {
         guard case .token(RecoveryToken.id, let secret) = responder.api.credentials(inHeadOf: request) else {
             return false

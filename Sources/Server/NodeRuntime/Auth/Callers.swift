@@ -30,8 +30,8 @@ final class Callers {
     private var bySlot: [(generation: UInt32, caller: Caller)?] = []
     /// The last verified token of each slot.
     private var tokens: [VerifiedToken?] = []
-    /// The same tokens by principal, since permissions last changed. A client has many connections, and one
-    /// shared copy stays in the CPU cache.
+    /// The verified tokens by principal, cleared when permissions change. A client's many connections share
+    /// one copy of its token, which then stays in the CPU cache.
     private var shared: [Principal: VerifiedToken] = [:]
     /// The version of the auth state against which the callers were last checked.
     var version: UInt64 = 0 {

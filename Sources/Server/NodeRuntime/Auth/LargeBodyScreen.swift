@@ -62,7 +62,7 @@ final class LargeBodyScreen: LoopComponent {
         guard core.node.replica.keyspace.access.isEnabled, core.outOfService == nil,
             let head = http.arrivingHead(on: connection), !head.path.starts(with: "/peer/".utf8)
         else { return nil }
-        // A password is hashed once the request is complete.
+        // Password credentials are not checked here. They are verified once the whole request has arrived.
         if case .password = responder.api.credentials(inHeadOf: head) { return nil }
         return authenticator.principal(inHeadOf: head, from: http.connectionInfo(on: connection)) == nil
             ? head : nil

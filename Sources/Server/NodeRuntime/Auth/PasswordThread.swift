@@ -26,7 +26,7 @@ struct PasswordResult: Sendable {
 
 /// The password hashing thread and its state.
 struct PasswordLoop: ~Copyable {
-    /// Nil ends the thread.
+    /// The queue of passwords to hash. A nil element stops the thread.
     private let inbox: Mailbox<PasswordJob?>
     private let reports: Mailbox<NodeInput>
     /// The maximum memory for one check, in bytes.
@@ -56,12 +56,14 @@ struct PasswordLoop: ~Copyable {
 
     static func result(of job: PasswordJob, maxMemory: Int = .max) -> PasswordResult {
         if let stored = job.storedHash, stored.memoryBytes > maxMemory {
-            // Takes as long as any wrong password, so that the response reveals nothing about the user.
+            // Compute a dummy hash, so that this rejection takes as long as one for a wrong password and
+            // reveals nothing about the user.
             _ = result(of: PasswordJob(ticket: job.ticket, password: job.password, storedHash: nil))
             let warning =
-                "rejected a password unchecked: its stored hash takes \(stored.memoryBytes >> 20) MiB, and "
-                + "--memory-limit allows \(maxMemory >> 20) MiB; set a new password for the user "
-                + "(parley audit shows which)"
+                "rejected a password unchecked: verifying its stored hash takes "
+                + "\(stored.memoryBytes >> 20) MiB of memory, and --memory-limit allows "
+                + "\(maxMemory >> 20) MiB; set a new password for the user (parley audit shows which "
+                + "user)"
             return PasswordResult(ticket: job.ticket, succeeded: false, warning: warning)
         }
         var parameters = job.storedHash ?? PasswordHash(salt: Crypto.random(16), hash: [])

@@ -11,7 +11,7 @@ import WAL
 import WatchProtocol
 import Watches
 
-/// Answers what the authenticated client of a request may do and see, by the permissions of this moment.
+/// Decides what the authenticated client of a request may do and see, based on its current permissions.
 final class PermissionChecker: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -53,7 +53,8 @@ final class PermissionChecker: LoopComponent {
         return now.authorizer.rejection(of: caller.requiredPermissions)
     }
 
-    /// The time against which token expiry is checked. The log's time may be behind the node's clock.
+    /// The time against which token expiry is checked: the later of the last applied entry's timestamp and
+    /// this node's clock.
     var authTime: WallTime { max(core.node.replica.keyspace.lastTime, wall) }
 
     /// Returns an authorizer with the principal's current permissions.
@@ -94,7 +95,8 @@ final class PermissionChecker: LoopComponent {
         }
     }
 
-    /// Records the keys visible to a read whose response outlasts this turn.
+    /// Records which keys the caller may see, for a read whose response continues beyond this event loop
+    /// iteration.
     func recordVisibleKeys(of plan: ReadPlan, on handle: RequestHandle) {
         guard let caller = callers[handle] else {
             var range = KeyRange.all
@@ -128,16 +130,17 @@ final class PermissionChecker: LoopComponent {
         reader(on: handle)?.allows(permission) ?? true
     }
 
-    /// Returns the caller of a lease route, which only requires the permission on at least one lease.
+    /// Returns the caller if the request is for a lease route. Such a route only checks that the caller has
+    /// permission for at least one lease.
     private func leaseCaller(on handle: RequestHandle) -> Caller? {
         callers[handle].flatMap {
             $0.requiredPermissions == [RequiredPermission(.acquire, .leases, .some)] ? $0 : nil
         }
     }
 
-    /// Why the node may not end a hold with this command on behalf of its client; nil if it may. It uses the
-    /// permissions from the request's start, so that a lease is still revoked when its holder's token
-    /// expires.
+    /// Returns why the node may not release a client's held lease with this command; nil if it may. The check
+    /// uses the permissions from the start of the request, so that a lease is still revoked when its holder's
+    /// token expires.
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRejection? {
         guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.resolved.authorizer
         else { return nil }
@@ -145,7 +148,8 @@ final class PermissionChecker: LoopComponent {
             authorizer.rejection)
     }
 
-    /// Called before the first turn, while the state is what the data directory holds.
+    /// Decides whether the restored state may be served before a leader confirms it. Called before the event
+    /// loop starts, while the state is still that of the data directory.
     func assessAuthState() {
         guard !core.node.replica.mayHaveUsers else { return }
         callers.readiness = AuthReadiness(

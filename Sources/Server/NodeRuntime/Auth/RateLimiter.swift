@@ -49,7 +49,7 @@ struct RateLimiter {
     private struct ClientUsage {
         let consumer: RateLimitKey
         var requests = TokenBucket(), bytes = TokenBucket()
-        /// The account's bytes that were already charged against the limit.
+        /// The part of the account's byte count that was already charged against the limit.
         var countedBytes: UInt64
         var watches: Set<ConnectionID> = [], waiters: Set<ConnectionID> = []
         var usedAt: Instant

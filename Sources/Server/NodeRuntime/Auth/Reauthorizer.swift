@@ -53,7 +53,7 @@ final class Reauthorizer: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.addDeadline { [self] in callers.nextExpiry }
-        // Before any response is built from the new state.
+        // Reauthorize before any response is built from the new state.
         scheduler.on(.beforeEffects) { [self] in if isDue { reauthorize() } }
         scheduler.on(.deliver) { [self] in if isDue { finishPass() } }
     }
@@ -63,8 +63,8 @@ final class Reauthorizer: LoopComponent {
         callers.version != core.node.replica.keyspace.access.version || callers.nextExpiry <= now
     }
 
-    /// Repeats the check at the end of the turn. The first pass runs before the turn's responses, and writes
-    /// may have started to wait or to hold a lease since then.
+    /// Repeats the check at the end of the event loop iteration. The first pass runs before responses are
+    /// sent, and since then writes may have started to wait or to hold a lease.
     private func finishPass() {
         (callers.version, callers.nextExpiry) = (core.node.replica.keyspace.access.version, .never)
         reauthorize()

@@ -16,7 +16,7 @@ final class BackupCoordinator: LoopComponent {
     private let mailbox: Mailbox<NodeInput>
     private let diskQueue: Mailbox<LogCommand>
     private let backupQueue: Mailbox<BackupCommand>
-    /// Returns why this node's state may be out of date; nil if it is current.
+    /// Returns why this node's state may be out of date; nil if it is up to date.
     private let reasonNotCurrent: () -> String?
     /// The schedule of full backups; nil if they are off.
     private(set) var schedule: BackupScheduler?
@@ -35,7 +35,7 @@ final class BackupCoordinator: LoopComponent {
         self.backupQueue = backupQueue
         self.reasonNotCurrent = reasonNotCurrent
         // After a restart, back up immediately, before compaction drops entries that no incremental file has.
-        // A new cluster gets its history ID first.
+        // A new cluster waits briefly, so that it can commit its history ID first.
         let delay: Instant.TimeAmount = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
@@ -70,11 +70,17 @@ final class BackupCoordinator: LoopComponent {
         clock.next = now + .seconds(1)
         let isOverdue = clock.stats(since: environment.startedAt, at: now).isOverdue
         if isOverdue, !clock.isOverdue, clock.failure == nil {
-            report(.warning("no backup in \(clock.plan.destination): it is overdue, and still being written"))
+            report(
+                .warning(
+                    """
+                    no backup in \(clock.plan.destination): the scheduled backup is overdue and is still \
+                    being written
+                    """
+                ))
         }
         clock.isOverdue = isOverdue
         guard checkCurrency(&clock) else {
-            // A node that has just started will be current shortly.
+            // A node that has just started will catch up shortly, so check again soon.
             if clock.written == nil, clock.staleFailure == nil { clock.next = now + .milliseconds(100) }
             return
         }
@@ -95,7 +101,7 @@ final class BackupCoordinator: LoopComponent {
             }
             return
         }
-        // From here on, an earlier due time means that another backup was requested meanwhile.
+        // Clear the due time. If it is set again during the copy, another backup was requested meanwhile.
         (clock.requiredIndex, clock.isCopying, clock.due) = (nil, true, .never)
         let job = BackupJob(
             position: newest, plan: clock.plan, owner: owner(clock), time: clock.dueSince.time,
@@ -104,10 +110,13 @@ final class BackupCoordinator: LoopComponent {
         backupQueue.deliver(.copyScheduled(job))
     }
 
-    /// A node that is not current writes no full backup: it would look fresh and displace older ones.
+    /// Returns whether this node is up to date. A stale node writes no full backup, because that backup would
+    /// look recent and make retention delete older ones.
     private func checkCurrency(_ clock: inout BackupScheduler) -> Bool {
         guard let reason = self.reasonNotCurrent() else {
-            if clock.staleFailure != nil { report(.notice("this node is current again: backups resume")) }
+            if clock.staleFailure != nil {
+                report(.notice("this node has caught up with the cluster: scheduled backups resume"))
+            }
             (clock.notCurrentSince, clock.staleFailure) = (nil, nil)
             return true
         }
@@ -141,8 +150,9 @@ final class BackupCoordinator: LoopComponent {
             if untagged > 0, clock.written == nil {
                 report(
                     .notice(
-                        "\(untagged) files in \(destination) are from an earlier release and may be another "
-                            + "cluster's, so retention leaves them: delete them when they have expired"
+                        "\(untagged) backup files in \(destination) were written by an earlier release "
+                            + "and may belong to another cluster, so they are not deleted automatically: "
+                            + "delete them by hand when they have expired"
                     ))
             }
             (clock.copyFailure, clock.retentionFailure, clock.isOverdue) = (nil, retentionFailure, false)
@@ -160,8 +170,8 @@ final class BackupCoordinator: LoopComponent {
         clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
     }
 
-    /// Starts incremental backups when a full backup begins. They resume after the entries copied before the
-    /// node started, if the log still reaches back that far.
+    /// Starts incremental backups when a full backup begins. If the log still has the entries that follow the
+    /// last one copied before the node started, copying resumes there.
     private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
         guard incremental == nil else { return }
         var clock = IncrementalScheduler(after: base.id, at: now)
@@ -246,7 +256,7 @@ final class BackupCoordinator: LoopComponent {
         if let last {
             (clock.last, clock.link) = (last, clock.writingLink)
         } else if clock.maySkip, let written = schedule?.written, written.id.position.index > clock.last {
-            return skipIncremental(after: clock.last, "they could not be written")
+            return skipIncremental(after: clock.last, "the incremental files could not be written")
         }
         clock.next = clock.isUrgent && last != nil ? now : now + plan.incrementalInterval
         (clock.writingSince, clock.isUrgent, clock.maySkip) = (nil, false, false)
@@ -258,8 +268,8 @@ final class BackupCoordinator: LoopComponent {
         guard var full = schedule else { return }
         report(
             .warning(
-                "the incremental files in \(full.plan.destination) have a gap after entry \(last), because "
-                    + "\(reason): they continue after a full backup"))
+                "the incremental files in \(full.plan.destination) have a gap after log entry \(last), "
+                    + "because \(reason); incremental backups continue after a full backup"))
         if let base = full.base, base.id.position.index > last {
             incremental = IncrementalScheduler(after: base.id, at: now)
             full.incrementalFailure = nil

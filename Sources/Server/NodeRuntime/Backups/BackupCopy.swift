@@ -11,7 +11,7 @@ struct BackupJob: Sendable {
     let position: LogPosition
     let plan: ScheduledBackups
     let owner: BackupOwner
-    /// When it became due.
+    /// The time at which the backup became due.
     let time: WallTime
     /// Unfinished incremental files from this time on may still be in progress.
     let changesSince: WallTime
@@ -57,7 +57,8 @@ struct BackupCopy: ~Copyable {
         reports.deliver(
             .scheduledBackup(
                 .began(base, copied: copied, isFirst: !ownFiles.contains(where: \.isFull)), failure: nil))
-        // Without a listing it is uploaded again: a lifecycle rule may have expired the earlier copy.
+        // If the destination could not be listed, the backup is uploaded again, because a bucket lifecycle
+        // rule may have deleted the earlier copy.
         if !ownFiles.contains(where: { $0.content == name.content }) {
             try freeSpace(in: destination, among: &ownFiles)
             try write(name, to: destination)
@@ -110,7 +111,8 @@ struct BackupCopy: ~Copyable {
         }
     }
 
-    /// Returns the first failure. One locked file does not prevent the deletion of the others.
+    /// Deletes the files and returns the first failure, if any. One locked file does not prevent the deletion
+    /// of the others.
     private static func remove(_ files: [BackupFileName], from destination: any BackupDestination) -> String?
     {
         var failures: [String] = []

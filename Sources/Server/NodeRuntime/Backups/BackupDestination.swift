@@ -23,7 +23,7 @@ protocol BackupDestination: AnyObject {
 }
 
 extension BackupDestination {
-    /// Only a directory has file permissions.
+    /// Does nothing by default, because only a directory has file permissions.
     func restrictPermissions() {}
 }
 

@@ -83,7 +83,7 @@ final class BackupDownloads: LoopComponent {
             return responder.reject(
                 waiter.handle, .overloaded, plan.traits, detail: "the snapshot was not written in time")
         }
-        // A checkpoint that is already being written may not include that entry.
+        // A checkpoint that is already being written may not include the entry `wanted`, so request another.
         core.node.requestCheckpoint(at: now, wall: wall)
         longPolls.park(waiter.handle, waiter.cause, until: waiter.deadline, plan.traits)
     }
@@ -93,7 +93,8 @@ final class BackupDownloads: LoopComponent {
     ) -> Bool {
         guard active.count < BackupDownload.limit else {
             responder.reject(
-                handle, .overloaded, traits, detail: "\(BackupDownload.limit) snapshots are being sent")
+                handle, .overloaded, traits,
+                detail: "too many snapshot downloads are in progress (the limit is \(BackupDownload.limit))")
             return false
         }
         active[handle] = BackupDownload(query: query, traits: traits)
@@ -136,7 +137,8 @@ final class BackupDownloads: LoopComponent {
             if bytes.count == rest.count { end(handle) }
         case .damaged(let position, let reason):
             remove(handle)
-            responder.reject(handle, .snapshotNotFound, traits, detail: "that snapshot is damaged: try again")
+            responder.reject(
+                handle, .snapshotNotFound, traits, detail: "the requested snapshot is damaged: try again")
             onDamage(.damaged(position, reason))
         case .notFound:
             remove(handle)

@@ -13,7 +13,7 @@ struct BackupFileName: Equatable, Sendable {
         case changes(first: UInt64, last: UInt64)
     }
 
-    /// Rounded down to whole seconds.
+    /// The timestamp in the name, rounded down to whole seconds.
     let time: WallTime
     /// See ``BackupOwner/tag``; nil in the names of earlier releases.
     let tag: UInt64?

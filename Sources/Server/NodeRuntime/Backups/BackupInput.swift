@@ -10,7 +10,7 @@ struct BackupInput: ~Copyable {
     private let path: String
     private let descriptor: Descriptor
 
-    /// `-` is standard input.
+    /// Opens the file at `path`, or standard input if `path` is `-`.
     init(_ path: String) throws(DiskError) {
         let number: Int32
         do throws(SystemError) {

@@ -11,7 +11,8 @@ struct BackupOwner: Sendable {
     let writer: UInt64
     let history: HistoryID?
 
-    /// The history ID if there is one, so that a node still owns its files after losing its disk.
+    /// The tag in this node's backup file names. It is the cluster's history ID if there is one, so that a
+    /// node still owns its files after losing its disk.
     var tag: UInt64 { history?.rawValue ?? writer }
 
     func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }

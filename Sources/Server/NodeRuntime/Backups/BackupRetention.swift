@@ -6,10 +6,10 @@ import Primitives
 /// The count alone is not enough: restarts and gaps in the incremental files cause extra backups.
 struct BackupRetention: Sendable {
     var count: Int
-    /// In milliseconds.
+    /// The period that must remain restorable, in milliseconds.
     let span: Int64
 
-    /// `span` is the period that `count` backups at this interval cover.
+    /// Sets `span` to the period that `count` backups at this interval cover.
     init(count: Int, interval: Instant.TimeAmount) {
         self.count = count
         span = interval.milliseconds * Int64(count - 1)

@@ -48,8 +48,8 @@ struct BackupLoop: ~Copyable {
     private let inbox: Mailbox<BackupCommand>
     private let reports: Mailbox<NodeInput>
     private var open: [RequestHandle: OpenBackup] = [:]
-    /// The last verified backup and the expiry of that result, so that a download in ranges does not verify
-    /// it for each range.
+    /// The last verified backup, and when that verification expires. Cached so that a download in byte ranges
+    /// does not verify the backup again for each range.
     private var lastVerified: (note: BackupInfo, until: Instant)?
 
     init(store: CheckpointStore<PosixDisk>, inbox: Mailbox<BackupCommand>, reports: Mailbox<NodeInput>) {

@@ -13,7 +13,8 @@ struct IncrementalCopy: ~Copyable {
     let changes: IncrementalFile
     let name: BackupFileName
     let plan: ScheduledBackups
-    /// The space to leave free for the next full backup, without which retention could not free any.
+    /// The bytes to leave free for the next full backup. Retention deletes old files only after a full backup
+    /// has succeeded.
     let reserve: Int
     let reports: Mailbox<NodeInput>
 
@@ -29,8 +30,8 @@ struct IncrementalCopy: ~Copyable {
         var rest = changes.encode()[...]
         if let free = destination.freeBytes, free < rest.count + reserve {
             throw BackupError(
-                "no space left: \(free) bytes are free, the changes need \(rest.count) and the next full "
-                    + "backup \(reserve)")
+                "no space left: \(free) bytes are free, but the incremental file needs \(rest.count) "
+                    + "bytes and the next full backup needs \(reserve) bytes")
         }
         try destination.write(name.text) {
             defer { rest = rest.dropFirst(512 << 10) }
@@ -43,27 +44,27 @@ struct IncrementalCopy: ~Copyable {
 struct IncrementalScheduler {
     /// The token of the log reads for incremental files. No request uses it.
     static let token = UInt64.max - 1
-    /// The number of bytes of entries at which a file is written.
+    /// An incremental file is written as soon as the gathered entries reach this many bytes.
     static let maxBytes = 8 << 20
 
     /// The last entry that has been backed up.
     var last: LogIndex
-    /// Describes that entry; nil until it was read from the log.
+    /// The term and fingerprint of the entry `last`; nil until that entry has been read from the log.
     var link: IncrementalFile.PreviousEntry?
     /// When the next file is due; `.never` while one is in progress.
     var next: Instant
-    /// The last index for the next file, and the time at which it was the last committed entry.
+    /// The last log index to include in the next file, and the time at which that index was the commit index.
     var target: (index: LogIndex, time: WallTime?)?
     var gathered: [Entry] = []
     var bytes = 0
     /// The time in the name of the file that is being written.
     var writingSince: WallTime?
-    /// Describes the last entry of that file.
+    /// The term and fingerprint of the last entry in the file that is being written.
     var writingLink: IncrementalFile.PreviousEntry?
     /// Whether the next file should be written immediately.
     var isUrgent = false
-    /// Whether a full backup succeeded while incremental files were failing. Their entries may then be
-    /// skipped, since they may never fit.
+    /// Whether a full backup succeeded while incremental files were failing. The pending entries may then be
+    /// skipped, because the destination may never have space for them.
     var maySkip = false
 
     /// Continues after a full backup.
@@ -75,8 +76,8 @@ struct IncrementalScheduler {
     /// The first entry that has not been read.
     var unread: LogIndex { link == nil ? last : (gathered.last?.index ?? last).next }
 
-    /// Copies now: the next snapshot will compact the current log, and under load that happens before the
-    /// next scheduled copy.
+    /// Schedules an incremental file immediately. Under load, the next snapshot would compact the uncopied
+    /// entries before the next regular copy.
     mutating func logWasCompacted(at now: Instant) {
         if next == .never { isUrgent = true } else { next = now }
     }

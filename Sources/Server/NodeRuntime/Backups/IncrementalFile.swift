@@ -1,5 +1,5 @@
-// The format of an incremental backup file: committed log entries, and the fields that tie them to one
-// history.
+// The format of an incremental backup file: committed log entries, and header fields that identify the
+// cluster history (one bootstrap or restore) that they belong to.
 import Consensus
 import Primitives
 import Store
@@ -46,7 +46,7 @@ struct IncrementalFile {
         let cluster: ClusterID
         /// No further entries were committed up to this time.
         let until: WallTime
-        /// Nil in format 1, which earlier releases wrote.
+        /// The source of the entries; nil in format 1, which earlier releases wrote.
         let origin: Origin?
     }
 

@@ -1,4 +1,4 @@
-// Rolls a backup forward to a later time, using the incremental files of the same history.
+// Rolls a backup forward to a later time, using the incremental files of the same cluster history.
 import Consensus
 import Primitives
 import Store
@@ -20,10 +20,11 @@ extension LoadedBackup {
     }
 }
 
-/// A directory may hold the files of several clusters, nodes and restores, with the same log indexes.
+/// Selects and applies the incremental files that follow a backup.
 ///
-/// A file is used only if it is tied to the backup, by its history or its writer, and if it agrees with every
-/// entry that is known so far.
+/// A directory may hold the files of several clusters, nodes and restores, with the same log indexes. A file
+/// is used only if its history ID or writer ID links it to the backup, and if it agrees with every entry that
+/// is known so far.
 struct IncrementalReplay {
     private struct Candidate {
         let name: BackupFileName
@@ -40,13 +41,15 @@ struct IncrementalReplay {
     private let baseName: BackupFileName?
     private let directory: String
     private let instant: WallTime
-    /// The fingerprints of the entries after the base, up to the first one after the instant.
+    /// The fingerprints of the log entries that follow the base backup, up to the first entry after the
+    /// restore time.
     private var fingerprints: [UInt32] = []
     /// The state is known to be complete up to this time.
     private var completeUntil: WallTime
     private var hasPassedInstant = false
     private var damaged: [BackupFileName] = []
-    /// The number of files that were skipped because they belong to another history.
+    /// The number of files that were skipped because they belong to another cluster history (another
+    /// bootstrap or restore).
     private var foreignFileCount = 0
     /// The revisions of the full backups of earlier releases.
     private var untaggedBackups: [(name: BackupFileName, revision: Revision)] = []
@@ -86,9 +89,15 @@ struct IncrementalReplay {
             more incremental files
             """
         if pending.isEmpty { text += "; if nothing was written since, pass that time to --at" }
-        if !pending.isEmpty { text += "; the file with entry \(next) is missing" }
+        if !pending.isEmpty {
+            text += "; among the incremental files, the file with entry \(next) is missing"
+        }
         if foreignFileCount > 0 {
-            text += "; \(foreignFileCount) incremental files in \(directory) belong to another history"
+            text +=
+                """
+                ; \(foreignFileCount) incremental files in \(directory) belong to another history (another \
+                bootstrap or restore of a cluster)
+                """
             if history == nil { text += ", or were written after an upgrade" }
         }
         throw StartError.failure(text)
@@ -120,15 +129,18 @@ struct IncrementalReplay {
             $0.header.cluster != cluster
                 || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
         }
-        // Use the backup's history ID. Without one, use the tag in its name, or else its contents.
+        // Select files by the backup's history ID. If the backup has none, use the tag in its file name, or
+        // else match files by their contents.
         let tag = history?.rawValue ?? baseName?.tag
         var tags = Set(tag.map { [$0] } ?? all.filter(isTiedByContents).compactMap(\.header.origin?.writer))
-        // A history that got its ID after the backup also continues in other nodes' files.
+        // If the cluster got its history ID only after this backup, other nodes' files with that ID can
+        // continue the backup too.
         let origins = all.compactMap(\.header.origin)
         if history == nil {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
         }
-        // A file that ends with the backup only serves to tie it to a writer.
+        // A file whose last entry is the backup's last entry has nothing to replay. It was needed only to
+        // identify the backup's writer.
         all = all.filter(hasLaterEntries)
         all.removeAll { candidate in
             guard let origin = candidate.header.origin else { return !tags.isEmpty }
@@ -155,8 +167,8 @@ struct IncrementalReplay {
         return before.last?.term == base.position.term && before.compactMap(\.commandTime).max() == base.time
     }
 
-    /// Whether the file continues the history that was replayed so far. Throws if it shows that there were
-    /// two histories at the wanted time, since either could be meant.
+    /// Whether the file continues the log entries replayed so far. Throws if the file shows that two
+    /// different logs cover the restore time, since the operator could mean either.
     private func continues(_ keyspace: Keyspace, with file: IncrementalFile, named name: BackupFileName)
         throws
         -> Bool
@@ -187,12 +199,13 @@ struct IncrementalReplay {
         guard time <= instant else { return false }
         throw StartError.failure(
             "\(name.text) contradicts earlier incremental files in \(directory): they are of different "
-                + "histories. Take a later backup, or move one history's files to another directory"
+                + "histories (different bootstraps or restores). Use a later backup, or move the files of "
+                + "one history to another directory"
         )
     }
 
-    /// Files of earlier releases have no history ID. A restore appears as a jump in the revisions of the full
-    /// backups between them.
+    /// Whether the file was written after a restore. Files of earlier releases have no history ID, so a
+    /// restore is detected by a jump in the revisions of their full backups.
     private func isAfterRestore(_ name: BackupFileName, _ keyspace: Keyspace) -> Bool {
         guard
             let own = untaggedBackups.last(where: { $0.name.node == name.node && $0.name.time <= name.time })

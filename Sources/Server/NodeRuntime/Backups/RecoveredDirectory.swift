@@ -11,9 +11,9 @@ import WAL
 public struct RecoveredDirectory: Sendable {
     /// The node's name.
     public let node: String
-    /// The last entry of its log.
+    /// The index and term of the last entry in the node's log.
     public let last: (index: LogIndex, term: Term)
-    /// The store's revision after that entry.
+    /// The store's revision after the last log entry is applied.
     public let revision: Revision
     /// The time of the last change.
     public let time: WallTime
@@ -38,8 +38,8 @@ public struct RecoveredDirectory: Sendable {
             }
             if case .diverged = try OutOfServiceMarker.read(from: path, on: disk) {
                 throw StartError.failure(
-                    "the state in \(path) has diverged from the majority's: leave it out, or delete its file "
-                        + "'diverged' if nothing better is left")
+                    "the state in \(path) has diverged from the majority's: leave this directory out, "
+                        + "or delete its file 'diverged' if no better directory is left")
             }
             // With no initial voters, the replay yields only a configuration that the directory itself
             // records.

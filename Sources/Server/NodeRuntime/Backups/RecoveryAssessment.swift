@@ -2,11 +2,12 @@ import Consensus
 import Primitives
 import WAL
 
-/// What the data directories of a lost cluster prove about its acknowledged writes.
+/// Determines whether the surviving data directories of a cluster contain all of its acknowledged writes.
 ///
-/// The most advanced log holds every acknowledged write if each quorum of its last configuration includes
-/// a voter whose intact directory is present. A later configuration needed such a quorum too, so it would
-/// be in that log. The configuration before it had the same voters, or they are the outgoing ones.
+/// The most advanced log holds every acknowledged write if every quorum of that log's last configuration
+/// includes a voter whose intact directory is present. Committing a later configuration would have needed one
+/// of those quorums, so that log would contain it. The previous configuration is covered too: its voters are
+/// either the same, or the outgoing voters of the joint configuration.
 public struct RecoveryAssessment: Sendable {
     /// The index of the most advanced directory in the list.
     public let best: Int
@@ -17,7 +18,8 @@ public struct RecoveryAssessment: Sendable {
     /// The verdict in one sentence.
     public let verdict: String
 
-    /// Throws if there is no directory, or if they are not all from one history of one cluster.
+    /// Throws if there is no directory, or if the directories do not all come from the same bootstrap or
+    /// restore of one cluster.
     public init(_ directories: [RecoveredDirectory]) throws(StartError) {
         try self.init(evidence: directories.map(\.evidence))
     }
@@ -64,11 +66,12 @@ public struct RecoveryAssessment: Sendable {
         if all[..<index].contains(where: { $0.id == own.id }) { return "this node is listed twice" }
         if let gap = all.lazy.filter({ $0.id == own.id }).compactMap(\.gap).first { return gap }
         if own.history == nil, all.contains(where: { $0.history != nil }) {
-            return "it has no history identifier, so it may be of another history"
+            return "it has no history identifier, so it may come from another bootstrap or restore"
         }
-        // A node without the identifier cannot be ahead of one that has it, within one history.
+        // If a directory without a history ID is ahead of one that has an ID, the two can't come from the
+        // same bootstrap or restore.
         if all.contains(where: { $0.history == nil && own.history != nil && $0.isAhead(of: own) }) {
-            return "a directory that may be of another history is ahead of it"
+            return "a directory that may come from another bootstrap or restore has a more advanced log"
         }
         guard let configuration, !configuration.isVoter(own.id) else { return nil }
         return configuration.contains(own.id) ? "it was a learner" : "it is not in the last configuration"

@@ -83,8 +83,8 @@ struct LoadedBackup {
         }
         guard keyspace.revertKeys(to: instant) else {
             throw .failure(
-                "the history in the backup begins at \((keyspace.oldestTime ?? summary.time).rfc3339): "
-                    + "use an earlier backup")
+                "the revision history in the backup begins at "
+                    + "\((keyspace.oldestTime ?? summary.time).rfc3339): use an earlier backup")
         }
         summary.keys = keyspace.count
     }

@@ -6,7 +6,8 @@ final class S3BucketSettings: Sendable {
     let location: S3Location
     let credentials: S3CredentialSource
     let caBundle: String?
-    /// Failed uploads that could not be aborted yet. The credentials may not be allowed to list them.
+    /// Failed multipart uploads that could not be aborted yet. They are remembered here, because the
+    /// credentials may not permit listing unfinished uploads.
     fileprivate let abandoned = Mutex<[S3Bucket.Upload]>([])
 
     init(_ url: String, variables: VariableLookup) throws(BackupError) {
@@ -93,7 +94,8 @@ final class S3Bucket: BackupDestination {
             guard page.value("IsTruncated").map({ $0 == "true" }) ?? hasMarker else { return }
             guard hasMarker, request.query != previous else { break }
         }
-        throw S3Error(description: "the store's listing does not end (\(request.action))")
+        throw S3Error(
+            description: "the S3 server keeps returning further pages of the listing (\(request.action))")
     }
 
     /// Returns nil for keys outside the prefix or nested below it, which some stores list despite the
@@ -124,7 +126,8 @@ final class S3Bucket: BackupDestination {
             action: "ListMultipartUploads", method: "GET", url: address.bucketURL,
             query: ["delimiter": "/", "prefix": address.prefix, "uploads": ""], attempts: 2)
         var listed: [Upload] = []
-        // This needs a permission that many policies lack. Backups work without it.
+        // Listing unfinished uploads needs a permission that many bucket policies lack. Backups work without
+        // it, so errors are ignored.
         let markers = ["NextKeyMarker": "key-marker", "NextUploadIdMarker": "upload-id-marker"]
         try? forEachPage(of: &request, markers: markers) { page in
             for (key, id) in zip(page.values("Key"), page.values("UploadId")) {
@@ -152,7 +155,7 @@ final class S3Bucket: BackupDestination {
     func write(_ name: String, from next: () throws -> [UInt8]?) throws {
         var (isAtEnd, etags) = (false, [String]())
         func nextPart() throws -> [UInt8] {
-            // A file has at most 10,000 parts, so later ones are larger.
+            // S3 allows at most 10,000 parts per file, so the part size grows after every 1,000 parts.
             let size = Self.partSize * (1 + etags.count / 1_000)
             var part: [UInt8] = []
             while !isAtEnd, part.count < size {
@@ -168,7 +171,7 @@ final class S3Bucket: BackupDestination {
         let created = try client.send(
             request("CreateMultipartUpload", "POST", name, ["uploads": ""], body: []))
         guard let id = created.document.value("UploadId") else {
-            throw BackupError("the store returned no upload id (CreateMultipartUpload)")
+            throw BackupError("the S3 server returned no upload id (CreateMultipartUpload)")
         }
         let upload = Upload(name: name, id: id)
         do {
@@ -196,7 +199,8 @@ final class S3Bucket: BackupDestination {
                 request("CompleteMultipartUpload", "POST", upload.name, ["uploadId": upload.id], body: body)
             ).document
             if document.has("CompleteMultipartUploadResult") { return }
-            failure = S3Error(description: "the store did not confirm the upload (CompleteMultipartUpload)")
+            failure = S3Error(
+                description: "the S3 server did not confirm the upload (CompleteMultipartUpload)")
         } catch { failure = error }
         // An attempt whose response was lost or cut short may have succeeded.
         guard (try? list(startingWith: upload.name))?.contains(upload.name) == true else { throw failure }

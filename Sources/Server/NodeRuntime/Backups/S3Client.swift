@@ -62,7 +62,7 @@ struct S3Document {
     }
 }
 
-/// Not thread-safe: each thread has its own client.
+/// Sends signed S3 requests. Not thread-safe: each thread has its own client.
 final class S3Client {
     struct Request {
         /// The S3 action name. Error messages include it, so that a missing permission can be identified.
@@ -144,14 +144,15 @@ final class S3Client {
     }
 
     private static func httpRequest(for request: Request, token: String?) -> CurlRequest {
-        // Older releases of libcurl sign the query as it is given, so it has to be canonical.
+        // Older releases of libcurl sign the query string exactly as given, so its parameters must already be
+        // sorted and percent-encoded.
         let query = request.query.sorted { $0.key < $1.key }.map { "\($0.key)=\(percentEncoded($0.value))" }
         let url = query.isEmpty ? request.url : "\(request.url)?\(query.joined(separator: "&"))"
         var httpRequest = CurlRequest(request.method, url, body: request.body)
         httpRequest.headers = [("x-amz-content-sha256", "UNSIGNED-PAYLOAD")]
         if let token { httpRequest.headers.append(("x-amz-security-token", token)) }
         if request.body != nil { httpRequest.headers.append(("Content-Type", "application/octet-stream")) }
-        // The store verifies it, and Object Lock requires it.
+        // The S3 server verifies the Content-MD5 header, and Object Lock requires that header.
         if request.method == "PUT", let digest = request.body.flatMap(Crypto.md5) {
             var text: [UInt8] = []
             Base64.encode(digest, into: &text)

@@ -31,7 +31,8 @@ extension S3Credentials {
 /// The source of the credentials. No metadata service is ever contacted.
 enum S3CredentialSource: Equatable, Sendable {
     case fixed(S3Credentials)
-    /// Read again for each request, so that another program can rotate them.
+    /// A credentials file. It is read again for each request, so that another program can rotate the
+    /// credentials.
     case file(path: String, profile: String)
 
     init(variables: VariableLookup) throws(BackupError) {

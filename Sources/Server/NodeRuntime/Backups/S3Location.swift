@@ -11,13 +11,13 @@ struct S3Location: Equatable, Sendable {
     struct Address: Equatable, Sendable {
         /// The URL to which listings are sent.
         let bucketURL: String
-        /// Ends with a slash, or is empty.
+        /// The key prefix. It ends with a slash, or is empty.
         let prefix: String
     }
 
     let address: Address
-    /// A URL does not always show whether the bucket is in its host or in its path. Objects have the same
-    /// URLs either way, but listings do not.
+    /// The other way to split the URL, if it is unclear whether the bucket name is in the host or in the
+    /// path. Object URLs are the same either way, but listing URLs differ.
     private(set) var alternative: Address?
     let region: String
 
@@ -102,7 +102,7 @@ private struct SplitURL {
         else { throw Self.malformed }
         (scheme, host) = (String(parts[0].lowercased().dropLast()), parts[2])
         path = parts.dropFirst(3).filter { !$0.isEmpty }
-        // libcurl's releases do not agree on how other characters are signed.
+        // Reject characters that need percent-encoding, because libcurl's releases sign them differently.
         guard path.allSatisfy({ percentEncoded($0) == $0 && $0 != "." && $0 != ".." }) else {
             throw Self.malformed
         }

@@ -63,8 +63,8 @@ struct BackupBase: Sendable {
 
 /// The progress of a full backup.
 enum BackupProgress: Sendable {
-    /// The destination was listed. `copied` is the last entry in this node's incremental files; `isFirst`
-    /// means that it has no full backup there.
+    /// The backup has started and the destination was listed. `copied` is the last log entry in this node's
+    /// incremental files; `isFirst` means that the destination has no full backup of this node.
     case began(BackupBase, copied: LogIndex?, isFirst: Bool)
     /// The backup was written. `untagged` counts the files of earlier releases with this node's name.
     case finished(BackupBase, retentionFailure: String?, untagged: Int)
@@ -81,7 +81,7 @@ struct BackupScheduler {
     let plan: ScheduledBackups
     /// See ``BackupOwner/writer``; set before the node runs.
     var writer: UInt64 = 0
-    /// When the node next checks whether it is current and a backup is due.
+    /// When the node next checks whether it is up to date and whether a backup is due.
     var next: Instant
     var due: Instant
     /// When the last backup became due.
@@ -93,7 +93,7 @@ struct BackupScheduler {
     var base: BackupBase?
     /// The newest backup that this process has completed.
     var written: BackupBase?
-    /// Whether the destination had no backup of this node when the last one began.
+    /// Whether the destination had no backup of this node when the most recent backup began.
     var isFirst = false
     var lastSuccess: Instant?
     var notCurrentSince: Instant?
@@ -122,7 +122,12 @@ struct BackupMetrics {
     init(_ metrics: inout Metrics) {
         failed = metrics.gauge(
             "parley_backup_failed",
-            help: "1 if the last backup or incremental file failed, is overdue, or the node is not current.")
+            help:
+                """
+                1 if the last full or incremental backup failed, a backup is overdue, or the node is too \
+                stale to write one.
+                """
+        )
         retentionFailed = metrics.gauge(
             "parley_backup_retention_failed", help: "1 if expired backups could not be deleted.")
         age = metrics.gauge(

@@ -4,12 +4,14 @@ import Primitives
 import Store
 import WatchProtocol
 
-/// A client protocol: translates requests into plans, and results into responses. It does no I/O.
+/// A client protocol: translates each request into a `Plan` (a description of the work to do), and results
+/// into responses. It does no I/O.
 ///
 /// Routing, authentication, reads, writes and errors go through this interface, so that other protocols
 /// (etcd, Consul) can share them. Resources that only Parley has are rendered by `HTTPAPI` directly.
 protocol ClientAPI {
-    /// With `defersBody`, the plan may be `.deferred`: the body is parsed after the client is authenticated.
+    /// Routes a request and returns the work that it asks for. With `defersBody`, the result may be
+    /// `.deferred`: the body is then parsed after the client is authenticated.
     func planAndRoute(for request: Request, defersBody: Bool) -> (plan: Plan, route: RouteIndex?)
     func traits(of request: Request) -> RequestTraits
     func timeout(of request: Request, on route: RouteIndex) -> Instant.TimeAmount
@@ -25,7 +27,7 @@ protocol ClientAPI {
     func render(write plan: WritePlan, outcome: Outcome, context: ResponseContext) -> Response
     func render(read plan: ReadPlan, keyspace: Keyspace, context: ResponseContext, isFinal: Bool)
         -> ReadResult
-    /// Adds the headers of every response to one that was built while planning.
+    /// Adds the standard response headers to a response that was built while the request was being routed.
     func complete(_ response: inout Response, context: ResponseContext)
     func redirect(target: [UInt8], traits: RequestTraits, context: ResponseContext) -> Response
     func problem(_ problem: Problem, traits: RequestTraits, context: ResponseContext) -> Response

@@ -24,10 +24,11 @@ final class HTTPTransport: EnvironmentAccess {
         self.inbound = inbound
     }
 
-    // MARK: Turns
+    // MARK: Event loop
 
     var deadline: Instant {
-        // Input produced by a response or a flush is handled in the next turn, without waiting.
+        // Sending or flushing a response can produce new input, which the next event loop iteration handles
+        // without waiting.
         inbound.isEmpty ? server.deadline : .zero
     }
 

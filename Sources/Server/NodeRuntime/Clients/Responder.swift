@@ -23,7 +23,7 @@ final class Responder: LoopComponent {
     private let clocks: ClockService
     private let buffers: ResponseBuffers
     private let auditor: AuditRecorder
-    /// Plans requests, and renders reads, writes and errors.
+    /// Routes and parses requests, and renders reads, writes and errors.
     private(set) var api: any ClientAPI
     /// Renders the resources that only the native API has.
     private(set) var nativeAPI: HTTPAPI
@@ -149,7 +149,8 @@ final class Responder: LoopComponent {
         transport.respond(to: handle, response)
     }
 
-    /// Sends the gate's response, which reveals nothing about the cluster.
+    /// Rejects a peer request that lacks valid peer credentials. The response reveals nothing about the
+    /// cluster.
     func rejectUnprovenPeer(on handle: RequestHandle) {
         let response = api.problem(.unprovenPeer, context: ResponseContext(revision: .zero))
         transport.respond(to: handle, response)

@@ -14,7 +14,7 @@ final class ResponseBuffers: LoopComponent {
     private let transport: any ClientTransport
     /// Large response bodies that are being sent.
     private var bodies: [RequestHandle: ChunkedBody] = [:]
-    /// Bytes that unsent responses may use. It follows the free memory.
+    /// The maximum bytes that unsent responses may use. It is adjusted as the free memory changes.
     var limit = Int.max
 
     init(environment: NodeEnvironment, transport: any ClientTransport) {
@@ -35,8 +35,8 @@ final class ResponseBuffers: LoopComponent {
     /// The memory of responses that clients have not read yet.
     var byteCount: Int { bodies.values.reduce(transport.bufferedOutput) { $0 + $1.byteCount } }
 
-    /// Whether deferrable output may be rendered. The last quarter of the limit is reserved for responses
-    /// that would otherwise be rejected.
+    /// Whether there is memory to render output that could also wait. The last quarter of the limit is
+    /// reserved for responses that cannot wait and would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }
 
     private func fits(_ limit: Int) -> Bool {
@@ -81,8 +81,8 @@ final class ResponseBuffers: LoopComponent {
         return !body.needsMemory || hasSpareMemory
     }
 
-    /// The limit on unsent bytes of a large response in the kernel. By default it would buffer megabytes,
-    /// which count against a container's memory but not against the budget.
+    /// The limit on a large response's unsent bytes in the socket buffer. By default the kernel would buffer
+    /// megabytes, which count against a container's memory limit but not against the node's memory budget.
     static var largeOutputInKernel: Int32 { 256 << 10 }
 
     /// The number of bytes of a large body that may be queued for a slow client.

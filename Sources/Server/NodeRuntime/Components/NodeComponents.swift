@@ -82,25 +82,29 @@ struct NodeComponents {
         for component in registrationOrder(network, auth, messaging) { component?.register(with: scheduler) }
     }
 
-    /// Hooks of the same phase run in this order, and so do the close hooks.
+    /// Returns the components in the order in which their hooks run, both within each event loop phase and
+    /// when a request closes.
     private func registrationOrder(
         _ network: NetworkComponents, _ auth: AuthComponents, _ messaging: MessagingComponents
     ) -> [(any LoopComponent)?] {
         let replica = hostedReplica
         return [
             services.responder, replica, effectRouter,
-            // Diagnostics sample after gossip has woken, and before it publishes.
+            // Diagnostics take their samples after the gossip timers have run, and before gossip publishes
+            // its changes.
             operations.resources, operations.diagnostics, operations.collector, cluster.gossip,
             services.auditor, auth.largeBodies, replica.imports,
             messaging.receiver, replica.holds, network.injector, replica.voteCheck, operations.consistency,
             network.formatLevels, cluster.membership, operations.backups,
-            // After membership, and before anything that delivers data to a client.
+            // The reauthorizer runs after membership, and before any component that delivers data to a
+            // client.
             auth.reauthorizer,
             cluster.peerAuth, operations.serviceState, messaging.snapshotRecorder, services.explainer,
             cluster.discovery, replica.membershipWaits, shutdown, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper,
-            // After the holds, whose release checks the caller's permissions.
+            // These components must come after the lease holds, because releasing a hold checks the caller's
+            // permissions.
             services.tracer, services.permissions, cluster.peerConnections,
         ]
     }

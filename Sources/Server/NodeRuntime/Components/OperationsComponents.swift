@@ -80,7 +80,7 @@ struct OperationsComponents {
             watches: replica.watches, resources: resources, consistency: consistency, backups: backups)
     }
 
-    /// Descriptors, clock and certificates.
+    /// Returns the diagnostic checks for file descriptors, the clock and certificates.
     private static func processStats(_ services: RequestServices, _ process: ProcessResources)
         -> [any DiagnosticCheck]
     {

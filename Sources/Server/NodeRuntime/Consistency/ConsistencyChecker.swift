@@ -21,7 +21,7 @@ final class ConsistencyChecker: LoopComponent {
     private let serviceState: OutOfServiceHandler
     /// The maximum number of waiting `/verify` requests. Further ones are rejected.
     private static let maxRequests = 64
-    /// How long such a request waits while the node is not current with a leader.
+    /// How long a `/verify` request waits while the node has not caught up with a leader.
     private static let leaderTimeout = Instant.TimeAmount.seconds(3)
 
     /// A client that waits for the first result of a round later than `after`.
@@ -36,7 +36,7 @@ final class ConsistencyChecker: LoopComponent {
     private var job: DigestJob?
     private var waiting: [Request] = []
     private var deadline = Instant.never
-    /// Whether the log has a line on the present mismatch.
+    /// Whether the current mismatch has already been logged.
     private var hasLoggedMismatch = false
 
     init(
@@ -66,7 +66,7 @@ final class ConsistencyChecker: LoopComponent {
                 job = try DigestJob(
                     keyspace, round: round, budget: environment.memoryBudget, reports: mailbox)
             } catch {
-                report(.warning("the state can't be hashed: \(error)"))
+                report(.warning("cannot hash this replica's state for the consistency check: \(error)"))
                 _ = mailbox.post(.hashed(round, nil))
             }
         case .cancel: break
@@ -117,8 +117,8 @@ final class ConsistencyChecker: LoopComponent {
     private func rejectForLevel(_ handle: RequestHandle, _ traits: RequestTraits) {
         let waitsFor = formatLevels.blockingMembers.joined(separator: ", ")
         let detail =
-            "replicas compare their states from format level \(FormatLevel.stateDigests) on, and the cluster "
-            + "is at level \(core.node.replica.keyspace.agreedLevel)"
+            "comparing the replicas' states requires format level \(FormatLevel.stateDigests), and the "
+            + "cluster is at level \(core.node.replica.keyspace.agreedLevel)"
             + (waitsFor.isEmpty ? "; try again" : ": upgrade \(waitsFor), or start without --max-level")
         responder.reject(handle, .upgradeUnfinished, traits, detail: detail)
     }

@@ -9,7 +9,13 @@ struct ConsistencyMetrics {
 
     init(_ metrics: inout Metrics) {
         outOfService = metrics.gauge(
-            "parley_out_of_service", help: "1 if the node rejects clients because of its data.")
+            "parley_out_of_service",
+            help:
+                """
+                1 if the node rejects client requests because its data has diverged or comes from another \
+                bootstrap or restore.
+                """
+        )
         diverged = metrics.gauge(
             "parley_state_diverged",
             help: "1 if this replica differs from the majority, or replicas differ without a majority.")

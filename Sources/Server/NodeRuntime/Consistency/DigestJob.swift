@@ -12,7 +12,8 @@ final class DigestJob: Sendable {
     init(
         _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>
     ) throws(SystemError) {
-        // The copy is free at first, but keeps alive whatever is overwritten or deleted meanwhile.
+        // The keyspace copy shares its storage at first, but it keeps every value alive that is overwritten
+        // or deleted during hashing.
         let ceiling = max(budget.warning, Memory.used() + budget.limit / 64)
         _ = try startThread(named: "digest", owning: KeyspaceHasher(keyspace)) { [self] hasher in
             let digest = run(hasher) { Memory.used() <= ceiling }
@@ -27,7 +28,8 @@ final class DigestJob: Sendable {
         while !isCancelled.load(ordering: .relaxed), hasMemory() {
             let start = Clock.now()
             if let digest = hasher.step() { return digest }
-            // The limit matters when the step was long only because the thread was preempted.
+            // The 30 ms cap avoids a long sleep after a step that was slow only because the thread was
+            // preempted.
             CurrentThread.sleep(for: min((Clock.now() - start) * 3, .milliseconds(30)))
         }
         return nil

@@ -85,7 +85,7 @@ final class OutOfServiceHandler: LoopComponent {
         return true
     }
 
-    /// Called at the end of each turn while the node is out of service.
+    /// Called at the end of each event loop iteration while the node is out of service.
     private func stayOutOfService(_ reason: OutOfService) {
         guard core.outOfService == nil else { return }
         core.outOfService = reason
@@ -95,7 +95,8 @@ final class OutOfServiceHandler: LoopComponent {
         endClientRequests(reason)
     }
 
-    /// Keeps a node out of service if it was before its restart. Called before the first turn.
+    /// Takes the node out of service again if it was out of service before its restart. Called before the
+    /// event loop starts.
     func restore() throws(StartError) {
         let reason: OutOfService?
         do throws(DiskError) {
@@ -109,7 +110,8 @@ final class OutOfServiceHandler: LoopComponent {
         stayOutOfService(reason)
     }
 
-    /// Records the reason in the data directory, or tries again a second later.
+    /// Records in the data directory why the node is out of service. After a failure, it tries again a second
+    /// later.
     func writeMarker() {
         guard !isMarked, let reason = core.node.outOfService else { return }
         do throws(DiskError) {
@@ -159,7 +161,7 @@ final class OutOfServiceHandler: LoopComponent {
     var readinessCheck: NodeStatus.Check {
         .init(
             name: "service", probes: [.readyz], isPassing: core.outOfService == nil,
-            reason: core.outOfService?.message(node: configuration.name) ?? "it is in service")
+            reason: core.outOfService?.message(node: configuration.name) ?? "the node is in service")
     }
 
     /// The service status for the doctor.

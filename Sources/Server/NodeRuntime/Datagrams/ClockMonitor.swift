@@ -16,7 +16,7 @@ final class ClockMonitor {
     private var causes: [(cause: ClockCause, correction: Int64)] = []
     private var clockGuard = ClockGuard()
     private var lastWarningAt: Instant?
-    /// When this node started, and the log's time at that moment.
+    /// When this node started, and the timestamp of the last log entry at that moment.
     private var start: (at: Instant, time: WallTime)?
     /// How long after startup a node waits for its peers' clocks before it trusts its own.
     private static let startupGrace = Instant.TimeAmount.seconds(5)
@@ -47,11 +47,12 @@ final class ClockMonitor {
         return WallTime(milliseconds: (clock + clockGuard.correction) / 1_000)
     }
 
-    /// Returns the timestamp for a new log entry. The log's time, `last`, cannot go back by itself.
+    /// Returns the timestamp for a new log entry. `last` is the latest timestamp in the log. Log timestamps
+    /// do not move back by themselves, so a timestamp far in the future would persist.
     ///
     /// Until a majority of the clocks agree, any of them may be hours ahead. The earliest clock that is not
-    /// behind the log is then used: if it is wrong, the log can still move forward. A node that knows no
-    /// other clock yet advances the log's time from where it was.
+    /// behind `last` is then used, because a timestamp that is too early can still be corrected. A node that
+    /// knows no other clock yet adds its uptime to the log's timestamp at startup.
     func logTime(_ wall: WallTime, after last: WallTime, at now: Instant, _ probes: ClockProbes) -> WallTime {
         let start = start ?? (now, last)
         self.start = start
@@ -71,7 +72,11 @@ final class ClockMonitor {
         guard case .ahead(let milliseconds, _) = error else { return }
         if let lastWarningAt, now - lastWarningAt < .seconds(60) { return }
         lastWarningAt = now
-        warnings.append("\(peer)'s hybrid clock is \(milliseconds) ms ahead of this node's: ignoring it")
+        warnings.append(
+            """
+            \(peer)'s hybrid clock is \(milliseconds) ms ahead of this node's: ignoring that peer's timestamp
+            """
+        )
     }
 
     /// Removes and returns the pending transitions between a trusted and a corrected clock.

@@ -36,7 +36,7 @@ final class ClockService: LoopComponent {
         scheduler.onRequestClosed { [self] in timestamped.remove($0) }
     }
 
-    /// Sets the environment's wall-clock times at the start of a turn.
+    /// Sets the environment's wall-clock times at the start of an event loop iteration.
     func updateWallTime() {
         environment.wall = wallClock.wallTime(at: now, datagrams.probes)
         environment.logTime = wallClock.logTime(

@@ -70,7 +70,8 @@ private struct ResolverThread: ~Copyable {
     /// The minimum time between lookups, and the time between unrequested ones.
     private static let minInterval = Instant.TimeAmount.seconds(1),
         refreshInterval = Instant.TimeAmount.seconds(30)
-    /// The refresh interval after a slow or failed lookup, about which the doctor warns until the next one.
+    /// The refresh interval after a slow or failed lookup. It is short, because `parley doctor` warns about
+    /// such a lookup until the next one succeeds.
     private static let retryInterval = Instant.TimeAmount.seconds(4)
 
     let peer: NodeID

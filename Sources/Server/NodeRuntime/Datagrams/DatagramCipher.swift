@@ -16,7 +16,7 @@ struct DatagramCipher: ~Copyable {
         let key: [UInt8]
     }
 
-    /// The first one encrypts; any of them decrypts, so that they can be rotated.
+    /// The encryption keys. The first key encrypts, and any of them decrypts, so that keys can be rotated.
     var keys: [[UInt8]] = [] { didSet { if keys != oldValue { (sending, receiving) = ([:], [:]) } } }
     /// Whether datagrams to a peer use the key that the peer itself uses, rather than the first key.
     var followsPeers = false

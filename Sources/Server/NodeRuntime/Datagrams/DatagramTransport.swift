@@ -13,8 +13,8 @@ import Primitives
 /// minutes to compile.
 final class DatagramTransport {
     struct Counters {
-        /// Datagrams that the kernel accepted, and those not sent because it did not or because the
-        /// receiver's address or key is unknown.
+        /// The number of datagrams that the kernel accepted, and the number not sent because the kernel
+        /// rejected them or the receiver's address or key is unknown.
         var sent: UInt64 = 0, unsent: UInt64 = 0
         /// Datagrams that were accepted.
         var received: UInt64 = 0
@@ -28,8 +28,8 @@ final class DatagramTransport {
         var bytes: [UInt8]
     }
 
-    /// The maximum number of datagrams read per turn. The rest wait in the kernel, so that other work is not
-    /// starved.
+    /// The maximum number of datagrams read per event loop iteration. The rest wait in the kernel, so that
+    /// other work is not starved.
     private static let maxPerTurn = 256
 
     /// The gossip view of which nodes are alive.
@@ -47,7 +47,7 @@ final class DatagramTransport {
     private let socket: UDPSocket
     private var seal: DatagramCodec
     private var cipher: DatagramCipher
-    /// Nothing is sent or accepted until the node loop has set it.
+    /// The encryption policy. No datagram is sent or accepted until the node loop has set the policy.
     private(set) var policy = DatagramPolicy(encrypts: true, acceptsPlaintext: false)
     private var hasNoPeers: Bool
     private var addresses: [NodeID: SocketAddress] = [:]
@@ -147,8 +147,8 @@ final class DatagramTransport {
         case .membership: membership.receive(content, from: datagram.sender, at: now, into: &effects)
         case .clocks:
             let clock = Clock.wallMicroseconds()
-            // Read the clock as late as possible, or the time spent in this turn would count as network
-            // delay.
+            // Read the clock as late as possible, or the time spent in this event loop iteration would count
+            // as network delay.
             let now = Clock.now()
             if let response = probes.receive(content, from: datagram.sender, at: now, clock: clock) {
                 send(response, for: .clocks, to: datagram.sender)

@@ -31,7 +31,8 @@ final class GossipDriver: LoopComponent {
         scheduler.addDeadline { [self] in datagrams.deadline }
         scheduler.on(.wake) { [self] in if datagrams.deadline <= now { datagrams.wake(at: now) } }
         scheduler.on(.observe) { [self] in
-            // Clock probes and their replies must not wait for the end of the turn.
+            // Flush now, because clock probes and their replies must not wait for the end of the event loop
+            // iteration.
             flush()
             publishChanges()
         }
@@ -112,19 +113,23 @@ extension MemberList {
             let helperNames = helpers.isEmpty ? "no other node" : names(helpers)
             return
                 """
-                it did not respond to a probe; indirect probes through: \(helperNames), of which \(nacks) \
-                reported no response
+                the node did not respond to a direct probe; indirect probes went through \(helperNames), \
+                and \(nacks) of them reported no response
                 """
         case .gossip(let from, let source):
             return "reported by \(name(of: from)), originally by \(name(of: source))"
-        case .refuted(let from): return "it refuted the suspicion, as reported by \(name(of: from))"
+        case .refuted(let from):
+            return "the node refuted the suspicion that it had failed, as reported by \(name(of: from))"
         case .selfReported: return "reported by the node itself"
         case .suspicionExpired(let by):
-            return "it did not refute the suspicion in time; unreachable from \(names(by))"
-        case .restarted(let from): return "it restarted, as reported by \(name(of: from))"
+            return
+                """
+                the node did not refute the suspicion of failure in time; it is unreachable from \(names(by))
+                """
+        case .restarted(let from): return "the node restarted, as reported by \(name(of: from))"
         case .selfRefuted(let state, let source):
-            return "it refutes the claim by \(name(of: source)) that it is \(state)"
-        case .leaveRequested: return "it is shutting down"
+            return "this node refutes the claim by \(name(of: source)) that it is \(state)"
+        case .leaveRequested: return "the node is shutting down"
         }
     }
 

@@ -24,13 +24,13 @@ extension LinkLayer {
         updateSnapshots { $0.receive(bytes[...], from: peer, at: now, into: &$1) }
     }
 
-    /// Records the first or a new process of a peer.
+    /// Records a peer's process ID, on first contact or after the peer has restarted.
     func recordProcess(_ process: UInt64, of peer: NodeID) {
         updateSnapshots { $0.observeProcess(process, of: peer, into: &$1) }
     }
 
-    /// Called before a received message enters an inbox. It may be the first to announce a snapshot, or may
-    /// have been in flight during one.
+    /// Called before a received message enters an inbox. The message may be this node's first notice of a
+    /// global snapshot, or may have been in flight during one.
     func recordForSnapshots(_ stamped: StampedMessage, to inbox: String, from peer: NodeID, at now: Instant) {
         guard !snapshots.isIdle || !stamped.snapshots.isEmpty else { return }
         let chunk = GlobalSnapshotItem.message(stamped, to: inbox, isInInbox: false).encoded()
@@ -44,7 +44,8 @@ extension LinkLayer {
         updateSnapshots { $0.record(id, state, at: index.rawValue, into: &$1) }
     }
 
-    /// Called before a logged message is delivered, because it may be the first to announce a snapshot.
+    /// Called before a message from the replicated log is delivered, because that message may be this node's
+    /// first notice of a global snapshot.
     func observe(_ letter: GlobalSnapshotStamp, at now: Instant) {
         updateSnapshots { $0.willDeliver(letter, at: now, into: &$1) }
     }

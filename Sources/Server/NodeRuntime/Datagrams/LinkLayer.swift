@@ -33,7 +33,7 @@ final class LinkLayer {
         case receipt(ArraySlice<UInt8>, from: NodeID)
         /// A peer's global snapshot message.
         case globalSnapshot([UInt8], from: NodeID)
-        /// The first or a new process of a peer has responded.
+        /// A peer has responded for the first time, or for the first time since it restarted.
         case process(UInt64, of: NodeID)
         /// A fragment was retransmitted; `attempts` is the total so far.
         case retransmitted(UInt64, attempts: Int, to: NodeID)
@@ -98,7 +98,7 @@ final class LinkLayer {
 
     /// When ``wake(at:)`` must be called next.
     var deadline: Instant {
-        // Passed `inout`, because iterating would copy each link.
+        // The link is passed `inout`, because iterating over the dictionary would copy each link.
         func deadline(of link: inout Link) -> Instant { link.deadline }
         var earliest = min(broadcast.deadline, snapshots.deadline)
         var index = links.startIndex
@@ -200,12 +200,12 @@ final class LinkLayer {
         return numbers
     }
 
-    /// Stops retransmitting a stubborn message.
+    /// Stops retransmitting a message that was sent with the stubborn guarantee (repeat until stopped).
     func stop(_ number: UInt64, to peer: NodeID) { _ = links[peer]?.stop(number) }
 
     /// Tells a peer which of its messages were consumed from a local inbox.
     func acknowledge(_ names: [UInt8], to peer: NodeID, at now: Instant) {
-        // Fails if the peer has been down for long. The receipt is then lost.
+        // Sending fails if the peer has been down for a long time. The receipt is then lost.
         _ = try? links[peer]?.send(
             names, kind: MessageKind.receipt.rawValue, on: .perfect, expires: now + Self.deliveryTimeout,
             at: now)
@@ -218,7 +218,7 @@ final class LinkLayer {
         return events
     }
 
-    /// Builds this turn's datagrams.
+    /// Builds the datagrams to send in this event loop iteration.
     func flush(at now: Instant) {
         if !pendingSnapshotMessages.isEmpty { sendSnapshotMessages(at: now) }
         guard !peersToFlush.isEmpty else { return }
@@ -293,7 +293,7 @@ final class LinkLayer {
         for effect in broadcastEffects {
             switch effect {
             case .send(let peer, let bytes):
-                // Fails if the peer has been down for long. The link counts that.
+                // Sending fails if the peer has been down for a long time. The link counts such failures.
                 _ = try? links[peer]?.send(
                     bytes, kind: MessageKind.broadcast.rawValue, on: .perfect,
                     expires: now + Self.deliveryTimeout, at: now)

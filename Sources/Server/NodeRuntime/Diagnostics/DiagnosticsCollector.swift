@@ -184,7 +184,8 @@ final class DiagnosticsCollector: LoopComponent {
 }
 
 extension MemberView {
-    /// The direction that fails although other nodes reach the member. A few lost datagrams are tolerated.
+    /// The direction in which traffic between this node and the member fails, although other nodes reach the
+    /// member. A few lost datagrams are tolerated.
     fileprivate var cut: LinkStats.BlockedDirection? {
         guard missed >= 3 else { return nil }
         return switch diagnosis {

@@ -17,7 +17,8 @@ import Watches
 final class DiagnosticsEndpoint: LoopComponent {
     /// The route at which a peer requests this node's findings.
     static let peerPath = "/peer/findings"
-    /// Numbers from here on, and below those of ``VoteEligibilityCheck``, are those of such questions.
+    /// The first request number for health queries to peers. Their range ends where that of
+    /// ``VoteEligibilityCheck`` begins.
     private static let firstQueryNumber: UInt64 = 1 << 61
 
     let environment: NodeEnvironment
@@ -99,7 +100,8 @@ final class DiagnosticsEndpoint: LoopComponent {
         }
         guard let peer, memberList.member(peer) != nil else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "the request is for another node; this is \(memberList.localID)")
+                handle, .misdirectedHost,
+                "the request is for another node; this node's ID is \(memberList.localID)")
         }
         var json = JSONWriter()
         json.beginObject()

@@ -76,8 +76,8 @@ final class Doctor {
         lastTerm = term
     }
 
-    /// Records an event loop delay. The longest delay within a minute is kept, because shorter ones follow it
-    /// on a busy machine.
+    /// Records an event loop delay. Only the longest delay within a minute is kept, because on a busy machine
+    /// shorter delays would soon overwrite it.
     func recordDelay(by length: Instant.TimeAmount, at now: Instant) {
         if let pause, now - pause.ended <= .seconds(60), pause.length >= length { return }
         pause = (length, now)
@@ -156,7 +156,7 @@ struct SlidingWindow<Sums> {
         change(&newer)
     }
 
-    /// Returns the totals of both halves.
+    /// Returns the totals of both halves of the window.
     mutating func sums(at now: Instant) -> [Sums] {
         rotate(at: now)
         return [older, newer]

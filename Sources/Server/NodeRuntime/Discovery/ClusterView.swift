@@ -55,7 +55,7 @@ extension ClusterView {
         return json.take()
     }
 
-    /// Parses a response body; nil if it is not a view.
+    /// Parses a response body; nil if the body is not a valid `ClusterView`.
     init?(decoding body: [UInt8]) {
         func number(_ value: JSONValue?, radix: Int = 10) -> UInt64? {
             value?.string.flatMap { UInt64($0, radix: radix) }

@@ -34,8 +34,8 @@ final class Discovery: Sendable {
         (self.configuration, self.admit, self.report) = (configuration, admit, report)
     }
 
-    /// Records a peer that has sent messages. It may be the only usable seed when the flags name only former
-    /// members.
+    /// Records the URL of a peer that has sent messages to this node. That URL may be the only way to find
+    /// the cluster when the flags name only former members.
     func recordCaller(at url: String?, of cluster: ClusterID) {
         guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }) else { return }
         callers.withLock { callers in
@@ -75,13 +75,14 @@ final class Discovery: Sendable {
         }
     }
 
-    /// Runs alongside an empty bootstrap member. Calls `found` if a running cluster does not have it under
-    /// its initial ID. Returns without calling it when `stop` receives a value.
+    /// Searches for a running cluster while this node is a bootstrap member with no data. Calls `found` if
+    /// such a cluster does not list this node under its initial ID. Returns without calling `found` when
+    /// `stop` receives a value.
     func watch(until stop: Mailbox<Void>, found: () -> Void) {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         var received: [Void] = []
-        // Peers that still know the node under its initial ID confirm that within this time, which ends the
-        // search. Peers of an earlier release have no other way to confirm it.
+        // Wait a second first. Peers that still know this node under its initial ID confirm the ID within
+        // that time, which ends the search. Peers of an earlier release can't be asked for it.
         stop.wait(until: Clock.now() + .seconds(1), into: &received)
         while received.isEmpty {
             let plan = planner.plan(callers: recentCallers) { url in
@@ -108,7 +109,9 @@ final class Discovery: Sendable {
         func progress(_ work: String, _ bytes: Int, _ total: Int?) {
             guard Clock.now() >= nextReport else { return }
             nextReport = Clock.now() + .seconds(5)
-            report(.notice("rejoining: \(work) \(bytes >> 20) MiB" + (total.map { " of \($0 >> 20)" } ?? "")))
+            report(
+                .notice("rejoining: \(work) \(bytes >> 20) MiB" + (total.map { " of \($0 >> 20) MiB" } ?? ""))
+            )
         }
         do {
             try PosixDisk().createDirectory(configuration.dataDirectory)

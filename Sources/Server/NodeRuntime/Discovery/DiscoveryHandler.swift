@@ -17,8 +17,8 @@ struct DiscoveryWatch {
     var hasFoundCluster = false
 }
 
-/// Describes the cluster to nodes with an empty data directory. If this node is one of them and turns out to
-/// have the wrong identity, it ends the loop so that the node can start again.
+/// Describes the cluster to nodes with an empty data directory. If this node is itself empty and turns out to
+/// have the wrong ID, the handler ends the event loop so that the node can start again.
 final class DiscoveryHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -90,7 +90,7 @@ final class DiscoveryHandler: LoopComponent {
         transport.respond(to: handle, response)
     }
 
-    /// Whether a request comes from a user who could add the node anyway.
+    /// Whether a request comes from a user who has permission to add members.
     private func mayAddMembers(_ request: Request, on handle: RequestHandle) -> Bool {
         guard
             let principal = authenticator.principal(

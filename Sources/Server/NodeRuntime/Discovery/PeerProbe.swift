@@ -10,8 +10,8 @@ struct PeerProbe: ~Copyable {
     private static let checkpointTimeout = Instant.TimeAmount.seconds(600)
     private static let rejection = "requires https, or rejects this node's cluster key or certificate"
     private static let noDelivery =
-        "requires authentication, and does not reach this node at the URL of its member: start it there, or "
-        + "with an administrator's token in PARLEY_AUTH_TOKEN"
+        "requires authentication, and does not reach this node at its member URL: start this node at "
+        + "that URL, or with an administrator's token in PARLEY_AUTH_TOKEN"
 
     private var client: HTTPClient
     private var secrets: SecretClient
@@ -29,7 +29,8 @@ struct PeerProbe: ~Copyable {
         authorization = configuration.joinAuthorization()
     }
 
-    /// Requests a node's view, and asks it to write a checkpoint if it has none that reaches `checkpoint`.
+    /// Requests a node's `ClusterView`. Also asks that node to write a checkpoint if it has none that
+    /// includes the log index `checkpoint`.
     mutating func view(at url: String, checkpoint: LogIndex? = nil) -> ProbeResult {
         let result = requestView(at: url, checkpoint: checkpoint)
         guard result == .refused(Self.rejection) else { return result }
@@ -75,8 +76,8 @@ struct PeerProbe: ~Copyable {
     mutating func saveCheckpoint(
         from url: String, to path: String, progress: BackupProgressHandler
     ) throws(StartError) {
-        // The join token may have been enough for the view, but it gives no access to checkpoints. If this
-        // fails, the copy fails too.
+        // Downloading a checkpoint requires the peer secret; the join token is not enough. If the secret
+        // can't be obtained, the download below fails and reports the error.
         _ = obtainSecret(from: url)
         let source = url + "/peer/snapshots/" + (try awaitCheckpoint(at: url))
         do {

@@ -15,12 +15,12 @@ struct Seed: Sendable, Equatable {
     var source: Source
 }
 
-/// The result of asking a URL for its view.
+/// The result of requesting the `ClusterView` from a URL.
 enum ProbeResult: Sendable, Equatable {
     case view(ClusterView)
     /// This process responded: the URL is an alias of its own address.
     case ownProcess
-    /// The response was not a view, for example because it came from an earlier release.
+    /// The response was not a `ClusterView`, for example because it came from an earlier release.
     case unsupported
     /// The peer requires credentials, and has no member with this node's name.
     case notMember
@@ -75,7 +75,7 @@ struct StartPlanner: Sendable {
         configuration.joinURLs.filter { $0 != listed.localMember.url && $0 != configuration.advertise }
     }
 
-    /// Probes the seeds in order until one of them decides.
+    /// Probes the seed URLs in order, until one response determines how this node starts.
     func plan(callers: [Seed], probe: (String) -> ProbeResult) -> StartPlan {
         var reasons: [String] = []
         for seed in seeds + callers {
@@ -87,7 +87,9 @@ struct StartPlanner: Sendable {
         }
         // Bootstrap members have their own protocol, which proceeds only if all of them are empty.
         if bootstrapsWithPeers || (bootstrapsAlone && reasons.isEmpty) { return .asConfigured }
-        return .wait(reasons.isEmpty ? "--join leads only to this node" : reasons.joined(separator: "; "))
+        return .wait(
+            reasons.isEmpty
+                ? "every URL in --join points to this node itself" : reasons.joined(separator: "; "))
     }
 
     /// Returns nil if the seed gives no information about this node's cluster.
@@ -100,13 +102,14 @@ struct StartPlanner: Sendable {
         case .unsupported where seed.source == .join, .notMember where seed.source == .join:
             return admission(replacing: configuration.replaces)
         case .notMember: return nil
-        case .sameName: return isRelevant ? .wait("has this node's name") : nil
+        case .sameName: return isRelevant ? .wait("is another node that has this node's name") : nil
         case .unsupported:
             return isRelevant ? .wait("counts this node as a member, but runs an earlier release") : nil
         case .view(let view):
             guard isSameCluster(view, at: seed) else { return nil }
             guard view.isCurrent else { return .wait("has no leader") }
-            // The state comes from the leader, as a snapshot would: a follower's may have diverged.
+            // Prefer copying the state from the leader, as a Raft snapshot would, because a follower's state
+            // may have diverged.
             if let url = view.leaderURL, case .view(let leader) = probe(url), leader.isCurrent,
                 leader.cluster == view.cluster
             {
@@ -142,7 +145,8 @@ struct StartPlanner: Sendable {
         let holder = probe(member.url)
         if holder == .ownProcess { return rejoin }
         if case .caller = seed.source { return nil }
-        // Two processes must never share an id. If the other one runs, admission fails: the name is taken.
+        // Two processes must never share a node ID. If the other process with this name is running, the join
+        // request fails because the name is taken.
         switch holder {
         case .view(let other) where other.node == member.name: return admission(through: seed, replacing: nil)
         case .unsupported, .sameName: return admission(through: seed, replacing: nil)

@@ -6,7 +6,7 @@ public import WAL
 
 /// The operating system's ``Disk``. It is stateless, so any number may be created, on any thread.
 public struct PosixDisk: Disk, Sendable {
-    /// Creates a disk.
+    /// Creates a handle to the real file system.
     public init() {}
 
     /// Creates or empties a file (`open`) that other users cannot read.

@@ -82,7 +82,7 @@ private struct SecretReloadLoop: ~Copyable {
 
     private mutating func reload() {
         var (done, failures): ([String], [String]) = ([], [])
-        // First, so that the lines about the reload go to the new file.
+        // Reopen the log file first, so that the messages about the reload go to the new file.
         if let log {
             do throws(SystemError) {
                 try log.reopen()

@@ -3,7 +3,7 @@ public import Links
 import Platform
 import Primitives
 
-/// One key is in use; the others are accepted during a rotation.
+/// The maximum number of cluster keys. One key is in use; the others are accepted during a rotation.
 private let maxKeys = 8
 
 /// Reads the cluster keys from a file: 32 hexadecimal digits each, separated by whitespace.

@@ -97,7 +97,7 @@ final class EffectRouter: LoopComponent {
                     body: message.body))
         case .client(.traced(let id, let trace, let peer, let reason)):
             tracer.logForwardedWrite(id, trace, from: peer, reason)
-        case .client: break  // The hosted replica performs the others itself.
+        case .client: break  // The hosted replica performs client effects itself.
         }
     }
 

@@ -92,7 +92,7 @@ final class InputRouter: EnvironmentAccess {
         case .reloaded(let line, let hasFailed): report(hasFailed ? .warning(line) : .notice(line))
         case .keys(let keys):
             gate.keyring.update(keys)
-            report(.notice("the cluster keys have changed: \(keys.count) are accepted"))
+            report(.notice("the cluster keys have changed: \(keys.count) keys are accepted"))
         }
     }
 

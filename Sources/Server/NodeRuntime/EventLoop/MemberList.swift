@@ -22,11 +22,11 @@ struct MemberList: Sendable {
         var clientURL: String { advertisedURL ?? url }
     }
 
-    /// Sorted by ID.
+    /// The members, sorted by ID.
     private(set) var members: [Member]
     let localID: NodeID
-    /// For a cluster bootstrapped from a list, this is derived from the names, so that nodes with different
-    /// lists reject each other.
+    /// The cluster ID. For a cluster bootstrapped from a member list, it is derived from the names, so that
+    /// nodes with different lists reject each other.
     let cluster: ClusterID
 
     /// Creates the initial member list from the configuration. IDs are assigned in name order.
@@ -96,7 +96,8 @@ struct MemberList: Sendable {
                 moved.append(known)
             }
             known.committedURL = member.url
-            // A peer that made contact before the state listed it has had no name until now.
+            // A peer that made contact before the replicated member list included it has had no name until
+            // now.
             known.name = member.name
             return known
         }

@@ -15,7 +15,8 @@ struct MembershipProgress {
     var committed: Configuration
     /// The last configuration in the log.
     var latest: Configuration
-    /// This node, if a peer has reported its removal. It receives no more entries then.
+    /// This node's ID, if a peer has reported that this node was removed. A removed node receives no more log
+    /// entries.
     var removedSelf: NodeID?
     /// The members that do not respond to this node.
     var unreachable: Set<NodeID> = []

@@ -50,7 +50,8 @@ public struct NodeConfiguration: Sendable {
     public var corsOrigins: [String] = []
     /// Whether fault injection is enabled.
     public var enablesFaults = false
-    /// The highest format level that this node lets the cluster adopt.
+    /// The highest format level (the version of the disk and peer formats) that this node lets the cluster
+    /// adopt.
     public var maxFormatLevel = FormatLevel.newest
     /// The settings for scheduled backups; nil to disable them.
     public var scheduledBackups: ScheduledBackups?

@@ -13,10 +13,11 @@ final class NodeEnvironment {
 
     let configuration: NodeConfiguration
     let report: @Sendable (NodeLogEvent) -> Void
-    /// Determined once: `configuration.memory` reads the limits of the container each time.
+    /// The memory budget. It is stored here because `configuration.memory` reads the container's limits on
+    /// every access.
     let memoryBudget: MemoryBudget
     let startedAt: Instant
-    /// The start of the current turn.
+    /// The start time of the current event loop iteration.
     var now: Instant
     /// The wall-clock time, corrected if the machine's clock is wrong.
     var wall: WallTime
@@ -24,7 +25,7 @@ final class NodeEnvironment {
     var logTime: WallTime
     var memberList: MemberList
     var runState = RunState.running
-    /// Setting this ends the loop after the current turn.
+    /// A fatal error. Setting it ends the event loop after the current iteration.
     var failure: String?
 
     init(

@@ -38,7 +38,7 @@ enum NodeInput: Sendable {
     case incrementalBackup(upTo: LogIndex?, failure: String?)
     /// The audit log has failed, recovered or been reopened.
     case audit(NodeLogEvent)
-    /// A frozen state was hashed; nil if that was aborted.
+    /// The digest of a state copy for the consistency check; nil if hashing was aborted.
     case hashed(DigestRound, UInt64?)
 }
 

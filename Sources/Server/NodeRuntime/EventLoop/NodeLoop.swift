@@ -7,7 +7,8 @@ import Store
 
 /// The node's thread: one epoll loop that drives the components.
 ///
-/// A turn drains what has arrived, steps all of it, and then writes, syncs and sends once per destination.
+/// Each iteration (a "turn") reads all pending input, processes it, and then writes, syncs and sends once per
+/// destination.
 final class NodeLoop: EnvironmentAccess {
     /// The poller tokens that do not belong to the HTTP server.
     enum Token {
@@ -48,7 +49,7 @@ final class NodeLoop: EnvironmentAccess {
         }
     }
 
-    /// Brings the components in line with the restored state, before the first turn.
+    /// Initializes the components from the restored state, before the first event loop iteration.
     func prepare() throws(StartError) {
         // Timers that expired while the data was loading do not count as event loop delay.
         runsSince = Clock.now()

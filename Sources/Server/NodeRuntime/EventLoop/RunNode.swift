@@ -44,7 +44,12 @@ public func runNode(
     while true {
         if let exit = try start(configuration, discovery, isRestart: isRestart, report) { return exit }
         report(
-            .notice("a cluster is running already, and this node has no data: restarting as a member of it"))
+            .notice(
+                """
+                a cluster is running already, and this node has no data: restarting as a member of that \
+                cluster
+                """
+            ))
         try withStartError { try DataDirectory.disown(configuration.dataDirectory, on: PosixDisk()) }
         isRestart = true
     }
@@ -116,7 +121,7 @@ private struct StartupResources: ~Copyable {
     let server: HTTPServer
     let socket: UDPSocket
     let poller: Poller
-    /// Requests that have arrived meanwhile.
+    /// Requests that arrived while the data directory was being prepared.
     let inbound: [Inbound]
 }
 
@@ -153,7 +158,7 @@ private func readSecrets(_ files: TLSFiles) throws(StartError) -> TLSCredentials
     }
 }
 
-/// Larger bodies are for peers and imports only.
+/// Returns the HTTP size limits. Only peer requests and imports may have larger bodies than the default.
 private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     var limits = HTTP.Limits()
     limits.partialBodies = memory.share(of: limits.partialBodies)

@@ -95,7 +95,8 @@ final class ShutdownCoordinator: LoopComponent {
         let isLate = now >= drain.began + Drain.requestTimeout
         if isLate { failPendingRequests() }
         if drain.closeDeadline == .never {
-            // Peers must stay connected until then, because the requests depend on their messages.
+            // Peers must stay connected until the requests in flight have finished, because those requests
+            // depend on peer messages.
             let isDone =
                 hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty
             guard isLate || isDone else { return }

@@ -44,8 +44,8 @@ func openDataDirectory<D: Disk>(
             return OpenedDirectory(restored: restored, memberList: listed)
         }
         let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
-        // A list that names no current or former member was meant for another directory. The state keeps only
-        // the most recently removed members.
+        // If `--cluster` names no current or former member, it was meant for another data directory. This is
+        // not always decidable, because the state keeps only the most recently removed members.
         let mayBeOurs =
             isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
             || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }

@@ -1,16 +1,16 @@
 import Primitives
 
-/// The points in a turn at which components run, in order.
+/// The phases of one event loop iteration (a turn), in the order in which they run.
 enum TurnPhase: Int, CaseIterable {
     /// Sockets and the mailbox have been read. Periodic checks and gossip timers run.
     case wake
     /// The effects of `wake` are observed and published.
     case observe
-    /// Runs just before the turn's new requests are dispatched.
+    /// Runs just before newly arrived requests are dispatched.
     case admission
     /// The requests have been dispatched. Components handle their timers, and may step the replica.
     case timers
-    /// The replica handles its own timers and ends its turn.
+    /// The replica handles its own timers and finishes its work for this iteration.
     case replicate
     /// The replicated state has changed, but no response has been built from it yet.
     case beforeEffects
@@ -21,11 +21,11 @@ enum TurnPhase: Int, CaseIterable {
     case deliver
     /// Datagrams are sent. The connections are flushed right after this phase.
     case flush
-    /// All output has been handed to the kernel, so work here delays no response of this turn.
+    /// All output has been handed to the kernel, so work here delays no response of this iteration.
     case idle
 }
 
-/// A part of the node that has work to do in turns, deadlines, or state for each request.
+/// A part of the node that registers event loop hooks, deadlines, or cleanup for closed requests.
 protocol LoopComponent: EnvironmentAccess {
     func register(with scheduler: TurnScheduler)
 }
@@ -38,10 +38,11 @@ final class TurnScheduler {
     private var deadlines: [() -> Instant] = []
     private var closeHooks: [(RequestHandle) -> Void] = []
 
-    /// Calls `hook` in every turn, so it must return quickly when nothing is due.
+    /// Calls `hook` in every event loop iteration. The hook must return quickly when nothing is due.
     func on(_ phase: TurnPhase, _ hook: @escaping () -> Void) { phaseHooks[phase.rawValue].append(hook) }
 
-    /// Starts a turn no later than the returned time. It is evaluated before each wait.
+    /// Wakes the event loop no later than the time that `deadline` returns. The closure is evaluated before
+    /// each wait.
     func addDeadline(_ deadline: @escaping () -> Instant) { deadlines.append(deadline) }
 
     /// Calls `hook` when a request is aborted or its client is gone, but not after a normal response.

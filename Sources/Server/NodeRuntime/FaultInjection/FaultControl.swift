@@ -27,7 +27,8 @@ final class FaultControl {
 
     /// The maximum number of changes in progress.
     static let maxChanges = 64
-    /// Batch numbers from here on carry fault commands. Ordinary batches never get this high.
+    /// Peer requests numbered from this value on carry fault commands. Ordinary message batches never reach
+    /// such numbers.
     static let firstBatch: UInt64 = 1 << 63
 
     var table = FaultTable()
@@ -37,7 +38,7 @@ final class FaultControl {
     var changes: [UInt64: Change] = [:]
     /// Shared with the disk thread.
     let diskDelay = InjectedDiskDelay()
-    /// How long the node pauses at the end of this turn.
+    /// How long the node pauses at the end of this event loop iteration.
     var pause: Instant.TimeAmount?
     private var lastBatch = firstBatch
     private var lastFault = 0
@@ -65,7 +66,7 @@ final class FaultControl {
         return lastChange
     }
 
-    /// Returns the change to which a batch belongs.
+    /// Returns the number of the fault change that the peer request numbered `batch` carries.
     func change(of batch: UInt64) -> UInt64? { changes.first { $0.value.pending[batch] != nil }?.key }
 }
 

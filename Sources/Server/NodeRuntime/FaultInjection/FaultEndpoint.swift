@@ -10,7 +10,7 @@ import Store
 import WatchProtocol
 import Wire
 
-/// Serves `/faults`: sets and heals faults, and has all peers do the same.
+/// Serves `/faults`: injects and removes faults, and tells all peers to do the same.
 final class FaultEndpoint: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -36,7 +36,7 @@ final class FaultEndpoint: EnvironmentAccess {
         self.injector = injector
     }
 
-    /// Handles a peer's reply to an order. Returns false for any other report.
+    /// Handles a peer's response to a fault command. Returns false for any other transport report.
     func handleReport(_ event: PeerReport) -> Bool {
         guard faultControl != nil else { return false }
         switch event {

@@ -8,8 +8,8 @@ import Primitives
 import Replication
 import Wire
 
-/// Applies the active faults to peer traffic, the disk and the event loop. It exists only with `--enable-
-/// faults`.
+/// Applies the active faults to peer traffic, the disk and the event loop. It exists only if fault injection
+/// is enabled.
 final class FaultInjector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore

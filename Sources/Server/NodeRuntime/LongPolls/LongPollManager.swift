@@ -10,7 +10,7 @@ import Store
 import WatchProtocol
 import Watches
 
-/// Parks requests until something happens that they wait for, or until their deadline.
+/// Suspends requests until the event that they wait for occurs, or until their deadline.
 final class LongPollManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -25,7 +25,8 @@ final class LongPollManager: LoopComponent {
     private let notifier: InboxNotifier
     /// Resumes a waiter that was woken or has timed out. The waiter has left the table.
     var onDue: (Waiter, _ isOver: Bool) -> Void = { _, _ in }
-    /// Retries the oldest request that waits for work in a row.
+    /// Retries the oldest request that waits for work from a resource, such as a queue, identified by its row
+    /// key.
     var onRetry: (RowKey) -> Void = { _ in }
 
     init(
@@ -56,7 +57,7 @@ final class LongPollManager: LoopComponent {
     func park(
         _ handle: RequestHandle, _ cause: Waiter.Cause, until deadline: Instant, _ traits: RequestTraits
     ) {
-        // The client may have disconnected during a read round.
+        // The client may have disconnected while the node was waiting for the read index.
         guard transport.isWaiting(handle) else {
             return cancel(Waiter(handle: handle, cause: cause, deadline: deadline))
         }
@@ -99,8 +100,8 @@ final class LongPollManager: LoopComponent {
         }
     }
 
-    /// How long a client that is to receive or keep a resource may be silent. Keep-alive probes are frequent
-    /// enough that a live client rarely reaches this.
+    /// How long a client may be unresponsive and still be granted, or keep, a resource such as a lock.
+    /// Keep-alive probes are frequent enough that a live client rarely reaches this limit.
     static var maxSilence: Instant.TimeAmount { .seconds(7) }
 
     /// Closes the connection of a waiting client that has gone silent, so that the resource goes to the next
@@ -123,9 +124,11 @@ final class LongPollManager: LoopComponent {
         case .change(let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .retry(_, let plan): responder.reject(handle, outage.code, plan.traits, detail: outage.detail)
         case .completion(let request, let plan, _):
-            // The majority may have granted it meanwhile.
+            // The outcome is unknown, because the majority may have granted the request meanwhile.
             responder.reject(handle, .outcomeUnknown, plan.traits, detail: outage.detail, requestID: request)
-        default: preconditionFailure("the request does not wait for replicated state")
+        default:
+            preconditionFailure(
+                "only a request that waits for the replicated state can fail because the node is stale")
         }
     }
 

@@ -2,7 +2,7 @@ import Primitives
 
 /// Decides how long a node without contact to a leader keeps serving its waiting clients.
 struct StalenessLimits {
-    /// An ordinary election takes less than this lag. No client is disconnected before it.
+    /// The lag below which no client is disconnected. An ordinary election takes less time than this.
     let minimum: Instant.TimeAmount
     /// The lag after which every client is disconnected.
     let maximum: Instant.TimeAmount

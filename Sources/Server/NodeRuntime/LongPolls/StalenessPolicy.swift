@@ -28,7 +28,7 @@ final class StalenessPolicy: EnvironmentAccess {
     /// Why a waiting client is sent to another node.
     typealias Outage = (code: ProblemCode, detail: String)
 
-    /// Why the node does not serve replicated state, however current its copy is; nil if it does.
+    /// Why the node does not serve replicated state, even if its copy is up to date; nil if it does serve it.
     var permanentOutage: Outage? {
         if let outOfService = core.outOfService {
             return (.outOfService, outOfService.message(node: configuration.name))
@@ -46,7 +46,7 @@ final class StalenessPolicy: EnvironmentAccess {
         return read(&core.node) ?? environment.startedAt
     }
 
-    /// The timestamp for bookmarks. This node may not know of changes after it.
+    /// The timestamp for watch bookmarks: the last time at which this node was known to be up to date.
     var bookmarkTime: WallTime {
         WallTime(milliseconds: wall.milliseconds - max(0, (now - currentAsOf).milliseconds))
     }

@@ -4,7 +4,7 @@ import Primitives
 import Store
 import WatchProtocol
 
-/// Starts response streams, and sends each one what its `StreamSource` has that is new.
+/// Starts response streams, and sends each stream the new data from its `StreamSource`.
 final class StreamManager: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
@@ -37,7 +37,7 @@ final class StreamManager: LoopComponent {
         scheduler.onRequestClosed { [self] in streams.remove($0) }
     }
 
-    /// Starts a stream. Its first lines are sent at the end of the turn.
+    /// Starts a stream. Its first lines are sent at the end of the event loop iteration.
     func begin(
         _ source: any StreamSource, _ head: consuming HTTP.Response, limit: Int?, wait: Instant.TimeAmount?,
         _ traits: RequestTraits, on handle: RequestHandle

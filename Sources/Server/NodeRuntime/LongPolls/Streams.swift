@@ -27,7 +27,7 @@ extension StreamSource {
 enum StreamTopic: Hashable {
     case events, transitions, audit
     case inbox(String)
-    /// A lock or an election, by its row.
+    /// A lock or an election, identified by its row key in the replicated state.
     case lock(RowKey)
 
     enum Kind { case events, transitions, audit, inbox, lock }
@@ -84,7 +84,7 @@ final class Streams {
         let source: any StreamSource
         var lines: [UInt8]
         var isOver: Bool
-        /// Follows the lines if the stream is over.
+        /// The bytes to send after `lines` if the stream is over.
         var trailer: [UInt8] = []
     }
 

@@ -29,7 +29,8 @@ struct Waiter {
         /// The completion of an applied request that is queued for a lock or at a barrier: the client's own,
         /// or the original with the same idempotency key.
         case completion(of: RequestID, WritePlan, isRepeat: Bool)
-        /// A retry: the request had an empty result, and a change of this row may give it one.
+        /// A request that found no work, such as a receive on an empty queue. It is retried when the resource
+        /// with this row key changes.
         case retry(at: RowKey, WritePlan)
     }
 
@@ -54,7 +55,8 @@ final class Waiters {
         case inbox(String)
         case delivery(RequestID)
         case transition
-        /// ``Waiters/needsRecheck``, or any change. Used only for the few administrative requests.
+        /// ``Waiters/needsRecheck`` was set, or the state changed in any way. Used only for the few
+        /// administrative requests.
         case recheck
         case completion(RequestID)
         case row(RowKey)
@@ -66,14 +68,15 @@ final class Waiters {
     /// The ranges among the keys of `byTrigger`.
     private var ranges = IntervalTree()
     private var lowestAwaitedRevision: Revision?
-    /// Waiters that were woken since the last turn.
+    /// Waiters that were woken since the last event loop iteration.
     private var woken: [UInt64] = []
     /// The waiters' deadlines. An entry is stale if its waiter is gone.
     private var deadlines = TimerHeap<UInt64>()
     private var lastID: UInt64 = 0
     /// The revision up to which the key waiters have been checked.
     private var checkedRevision = Revision.zero
-    /// The applied term at that time. A new leader's first entry changes it, and not the revision.
+    /// The applied term when the key waiters were last checked. A new leader's first entry changes the term
+    /// but not the revision.
     private var checkedTerm = Term.zero
     private var endsAll = false
     /// The deadlines of the requests whose retry is in flight.
@@ -122,7 +125,7 @@ final class Waiters {
     /// Whether any request waits for this event.
     func has(_ trigger: Trigger) -> Bool { byTrigger[trigger] != nil }
 
-    /// Marks the requests that wait for this event to be checked at the end of the turn.
+    /// Marks the requests that wait for this event to be checked at the end of the event loop iteration.
     func wake(_ trigger: Trigger) {
         guard !byID.isEmpty, let ids = removeList(trigger) else { return }
         woken += ids
@@ -150,7 +153,8 @@ final class Waiters {
             guard case .inbox(let query) = plan.view else { return [.recheck] }
             return [.inbox(query.participant)]
         case .retry(let row, let plan):
-            // A claim of several kinds waits in the lane of each, not in the lane for all kinds.
+            // A request that claims tasks of several kinds waits on each kind's queue (lane), not on the
+            // queue for all kinds.
             return row == RowKey(.taskLane) ? plan.awaitedRows.map { .row($0) } : [.row(row)]
         case .completion(let request, _, _): return [.completion(request)]
         case .revision: return [.revision]
@@ -190,13 +194,13 @@ final class Waiters {
     /// Makes every waiter time out, for shutdown.
     func endAll() { endsAll = true }
 
-    /// Removes and returns the waiters to check in this turn, each with whether it has timed out. The caller
-    /// reinserts those that must keep waiting.
+    /// Removes and returns the waiters to check now, each with whether it has timed out. The caller reinserts
+    /// those that must keep waiting.
     ///
-    /// Must be called in every turn, even without waiters; otherwise the next waiter pays for scanning all
-    /// changes since the last call.
+    /// Must be called in every event loop iteration, even without waiters; otherwise the next waiter pays for
+    /// scanning all changes since the last call.
     func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
-        // Changes can't be scanned until they are in the history.
+        // Changes can't be scanned until they are in the keyspace's revision history.
         let revision = keyspace.isHistoryComplete ? keyspace.revision : checkedRevision
         defer {
             checkedRevision = revision
@@ -235,8 +239,8 @@ final class Waiters {
         }
     }
 
-    /// Wakes the long polls of the keys that have changed since the last turn, and of the ranges that contain
-    /// them.
+    /// Wakes the long polls of the keys that have changed since the last event loop iteration, and of the
+    /// ranges that contain those keys.
     private func wakeForChanges(in keyspace: Keyspace) {
         let complete = keyspace.changes(since: checkedRevision) { change in
             let key = change.key
@@ -284,7 +288,8 @@ extension Waiters {
         !retrying.isEmpty && retrying.removeValue(forKey: handle) != nil
     }
 
-    /// Removes and returns, for a retry, the oldest waiter on a row whose plan satisfies the predicate.
+    /// Removes and returns the oldest waiter on a row whose request satisfies `isEligible`, so that the
+    /// request can be retried.
     func takeOldest(
         at row: RowKey, where isEligible: (WritePlan) -> Bool = { _ in true }
     ) -> (handle: RequestHandle, plan: WritePlan)? {

@@ -46,7 +46,8 @@ final class WatchManager: LoopComponent {
     private var deadline: Instant {
         // `inout`, because reading the property would copy the table.
         func deadline(of table: inout WatchTable) -> Instant { table.deadline }
-        // Watches are paused while the history is incomplete. The replica has its own deadline for that.
+        // Watches are paused while the revision history is incomplete. The replica has its own deadline for
+        // completing the history.
         return core.node.replica.keyspace.isHistoryComplete ? deadline(of: &table) : .never
     }
 
@@ -74,7 +75,8 @@ final class WatchManager: LoopComponent {
         reportUnsent(on: handle)
     }
 
-    /// Sends the watches their new events. They read from the history, so they wait until it is complete.
+    /// Sends the watches their new events. Watches read from the revision history, so nothing is sent until
+    /// that history is complete.
     private func sendDue() {
         guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
@@ -82,16 +84,16 @@ final class WatchManager: LoopComponent {
         performEffects()
     }
 
-    /// Reports a connection's unsent bytes to the watch table. If there are too many, it is notified again
-    /// when the buffer has drained.
+    /// Reports a connection's unsent bytes to the watch table. If there are too many, the table is notified
+    /// again when the buffer has drained.
     func reportUnsent(on handle: RequestHandle) {
         if table.report(handle.rawValue, unsent: transport.outputCount(of: handle)) {
             transport.reportDrain(of: handle)
         }
     }
 
-    /// The limit on a watch's unsent bytes in the kernel. By default it would buffer megabytes for each
-    /// client that does not read, all of which would have to be encoded first.
+    /// The limit on a watch's unsent bytes in the socket buffer. By default the kernel would accept megabytes
+    /// for each client that does not read, and the node would have to encode all of that data.
     private static var unsentInKernel: Int32 { 32 << 10 }
 
     /// Ends all watches at shutdown.

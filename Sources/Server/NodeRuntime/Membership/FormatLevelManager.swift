@@ -59,8 +59,8 @@ final class FormatLevelManager: LoopComponent {
     private(set) var persistedLevel: FormatLevel
     /// The earliest time to check again whether the level can be raised.
     private var nextAttempt = Instant.zero
-    /// Whether format level 1 really is the cluster's level. A node that started empty cannot tell from its
-    /// own.
+    /// Whether peers may run a release without peer authentication (format level 1). A node that started
+    /// empty is at level 1 itself, so it assumes this only after it has seen such a peer.
     private(set) var mayHaveUnprovenPeers: Bool
 
     init(
@@ -90,8 +90,8 @@ final class FormatLevelManager: LoopComponent {
     /// Records that a peer runs a release without peer authentication.
     func recordLegacyPeer() { mayHaveUnprovenPeers = true }
 
-    /// The members that block this release's newest level, because they do not support it or have not
-    /// reported a level.
+    /// The members that keep the cluster from adopting this release's newest format level, because they do
+    /// not support it or have not reported a level.
     var blockingMembers: [String] {
         guard core.node.replica.keyspace.agreedLevel < .newest else { return [] }
         let isOwn = configuration.maxFormatLevel < .newest

@@ -15,8 +15,8 @@ import WatchProtocol
 import Watches
 import Wire
 
-/// Makes everything that deals with peers follow the members that consensus has agreed on, and bootstraps the
-/// member list.
+/// Updates all per-peer components when the committed membership changes, and proposes the initial member
+/// list.
 final class MembershipManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -65,8 +65,8 @@ final class MembershipManager: LoopComponent {
         }
     }
 
-    /// Updates all per-peer state to match the node's current links. `met` is a previously unknown peer that
-    /// has just made contact.
+    /// Updates all per-peer state to match the node's current links. `newPeer` is a previously unknown peer
+    /// that has just made contact.
     private func update(with newPeer: ClusterMember? = nil) {
         appliedChanges = core.node.memberChanges
         let before = memberList.peers
@@ -103,8 +103,8 @@ final class MembershipManager: LoopComponent {
         }
     }
 
-    /// When this node, as leader, commits the initial member list. That is due once all members support
-    /// member lists.
+    /// When this node, as leader, should propose the initial member list. The proposal is due once all
+    /// members run a release that supports replicated member lists.
     private var bootstrapDeadline: Instant {
         let isDue =
             core.node.replica.keyspace.memberList.version == 0 && core.node.replica.raft.role == .leader
@@ -139,8 +139,8 @@ final class MembershipManager: LoopComponent {
         return true
     }
 
-    /// Called when a peer was unreachable or another node responded. Its name may now resolve to another
-    /// address, or it may have moved.
+    /// Called when a peer was unreachable, or another node responded at its URL. The peer's host name may now
+    /// resolve to another address, or the peer may have moved.
     func relocate(_ peer: NodeID) {
         resolver.refresh(for: peer)
         if environment.memberList.switchURL(peer, at: now) != nil, let member = memberList.member(peer) {

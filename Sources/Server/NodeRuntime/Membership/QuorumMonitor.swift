@@ -35,7 +35,7 @@ final class QuorumMonitor: EnvironmentAccess {
             let causes = [failureReason, vote].compactMap(\.self)
             return causes.isEmpty ? nil : causes.joined(separator: "; ")
         case .outcomeUnknown: return failureReason.map { "the write may yet take effect; \($0)" }
-        case .tooStale: return failureReason.map { "this node's copy is too old; \($0)" }
+        case .tooStale: return failureReason.map { "this node's copy is too old to serve the request; \($0)" }
         default: return nil
         }
     }
@@ -68,7 +68,8 @@ final class QuorumMonitor: EnvironmentAccess {
         for link in core.node.links {
             let silence = now - max(link.lastContact ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            // A leaderless node is a follower only between its attempts to reach all peers.
+            // A node without a leader is a follower only between election attempts, each of which contacts
+            // all peers. Its link states are therefore recent.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
             if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
         }
@@ -102,6 +103,6 @@ final class QuorumMonitor: EnvironmentAccess {
         let names = missing.map(\.name).joined(separator: ", ")
         return
             "\(names) can't be reached, and a quorum needs \(voters.count / 2 + 1) of the "
-            + "\(voters.count) resulting voters"
+            + "\(voters.count) voters that the cluster would have after this change"
     }
 }

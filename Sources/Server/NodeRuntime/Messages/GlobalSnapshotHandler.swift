@@ -36,7 +36,8 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
     func resume(_ plan: LocalPlan, _ begun: GlobalSnapshotID?, _ waiter: Waiter, isOver: Bool) {
         var id = begun
         if id == nil, !isOver {
-            // A node that was wrongly declared dead refutes that within seconds, so wait for it until then.
+            // A node that was wrongly declared dead refutes that within seconds, so leave out only nodes that
+            // have been dead for over five seconds.
             let members = datagrams.membership.view(at: now).members
             let absent = members.filter { $0.state > .suspect && now - $0.since > .seconds(5) }.map(\.id)
             id = datagrams.links.beginSnapshot(without: Set(absent), at: now)
@@ -52,7 +53,7 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
                 waiter.handle, .overloaded, plan.traits,
                 detail: "timed out waiting for other snapshots to finish")
         }
-        // Another client may wait for its turn.
+        // Another client may be waiting to start its own snapshot.
         waiters.needsRecheck = true
         var status = nodeStatus()
         let registered = record.missing.isEmpty ? [] : core.node.replica.keyspace.participants(limit: .max)

@@ -8,7 +8,8 @@ import Primitives
 import Replication
 import Store
 
-/// Tracks the logged messages reported to the snapshots in progress, since the first of them started.
+/// Tracks which logged messages (inbox messages stored in the replicated state) have been reported to the
+/// global snapshots in progress.
 private struct LoggedProgress {
     /// Messages up to this number are not reported.
     var floor: UInt64

@@ -18,7 +18,7 @@ struct InboxCursor {
 struct InboxBatch {
     var logged: [LoggedMessage] = []
     var inMemory: [Inbox.Message] = []
-    /// All of them, in their API representation.
+    /// The logged and in-memory messages together, in their API representation.
     var items: [NodeStatus.InboxItem] = []
 }
 
@@ -126,12 +126,13 @@ final class InboxReader: EnvironmentAccess {
         }
     }
 
-    /// Called before logged messages are delivered. Merges their senders' clocks, and first records this
-    /// node's state for any snapshot that precedes one of them.
+    /// Called before logged messages are delivered. Merges their senders' clocks. If a message was sent after
+    /// its sender recorded a global snapshot, this node first records its own state for that snapshot.
     private func observeSenders(_ messages: [LoggedMessage]) {
         for message in messages {
             let context = LoggedContext(message.context)
-            // A clock that is too far ahead is reported when it arrives over a link.
+            // The error for a clock that is too far ahead is ignored here. It is reported when that clock's
+            // timestamps arrive over a link.
             try? clocks.observe(context.stamp)
             let age = Instant.TimeAmount.milliseconds(Int(wall.milliseconds - message.sentAt.milliseconds))
             if age < datagrams.links.snapshots.options.timeout {
@@ -141,8 +142,8 @@ final class InboxReader: EnvironmentAccess {
         snapshotRecorder.recordPending()
     }
 
-    /// Proposes the removal of logged messages from an inbox. They are hidden meanwhile, and reappear if it
-    /// fails.
+    /// Proposes the removal of logged messages from an inbox. The messages are hidden meanwhile, and reappear
+    /// if the removal fails.
     private func removeLogged(
         _ numbers: [UInt64], from name: String, for client: (handle: RequestHandle, plan: LocalPlan)?
     ) {

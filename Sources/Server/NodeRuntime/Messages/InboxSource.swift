@@ -13,7 +13,8 @@ final class InboxSource: StreamSource {
     private let handle: RequestHandle
     private let core: ReplicaCore
     private let directory: ParticipantDirectory
-    // Unowned, because these retain the table of streams, which retains this source.
+    // Unowned to avoid a retain cycle: the reader and the long poll manager retain the table of streams,
+    // which retains this source.
     private unowned let reader: InboxReader
     private unowned let longPolls: LongPollManager
     private unowned let responder: Responder

@@ -109,7 +109,7 @@ struct StateHistory {
     /// The maximum number of states, and their maximum size in bytes excluding the current one.
     static let maxStates = 100, byteLimit = 64 << 10
 
-    /// Oldest first.
+    /// The states, oldest first.
     private(set) var states: [ParticipantState] = []
     private(set) var byteCount = 0
 
@@ -165,7 +165,7 @@ final class Inboxes {
 
     /// The number of delivery attempts of each message that is still in its inbox.
     private var attempts: [MessageKey: Int] = [:]
-    /// The inboxes that have changed since the set was last taken.
+    /// The inboxes that have changed since the last ``takeChanged()``.
     private var changed: Set<String> = []
     /// The number of broadcast messages that were evicted or did not fit.
     private(set) var dropped: UInt64 = 0

@@ -131,7 +131,7 @@ final class MessageReceiver: LoopComponent {
     func participantChanged(_ name: String) {
         guard directory.home(of: name) != memberList.localID else { return }
         settle(inboxes.close(name), in: name, .absent)
-        // Wake its waiting readers, so that they learn its new location.
+        // Wake the inbox's waiting readers, so that they learn which node hosts it now.
         inboxes.markChanged(name)
     }
 

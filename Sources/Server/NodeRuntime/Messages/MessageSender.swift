@@ -132,7 +132,8 @@ final class MessageSender: EnvironmentAccess {
             return responder.send(handle, response)
         }
         let trace = tracer.trace(of: handle)
-        // Only delivery modes that a batch never uses can fail for being too long.
+        // The error can be ignored: `post` throws only for an overlong message, and only in delivery modes
+        // that batches never use.
         let records = zip(plans, known).compactMap { plan, known in
             known ?? (try? post(plan, by: user, trace))
         }
@@ -147,8 +148,8 @@ final class MessageSender: EnvironmentAccess {
         return names.first { directory.home(of: $0) == nil }
     }
 
-    /// Sends a message to all its recipients, with the clocks of its participant step if it has one. Throws
-    /// only if it is too long.
+    /// Sends a message to all its recipients. If the message is part of a participant's atomic step,
+    /// `stepStamp` holds that step's clocks. Throws only if the message is too long.
     func post(
         _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
     ) throws(LinkRejection) -> MessageRecord {
@@ -260,7 +261,8 @@ final class MessageSender: EnvironmentAccess {
             handle, responder.nativeAPI.render(broadcast: plan, outcome: outcome, context: context))
     }
 
-    /// Adds the clocks and the preceding global snapshots to a logged message before it is sent.
+    /// Adds this node's clocks, and the IDs of the global snapshots for which it has recorded its state, to a
+    /// message before that is proposed to the log.
     func stamped(_ plan: WritePlan) -> WritePlan {
         clocks.tick()
         let stamp = memberList.peerStamp(clocks.stamp)

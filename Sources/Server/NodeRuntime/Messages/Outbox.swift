@@ -23,10 +23,11 @@ final class Outbox {
     }
 
     private var records: [RequestID: MessageRecord] = [:]
-    /// Oldest first. IDs without a record are skipped.
+    /// The message IDs, oldest first. IDs that no longer have a record are skipped.
     private var order = FIFO<RequestID>()
     private var inFlight: [FragmentID: (id: RequestID, place: Int)] = [:]
-    /// The unacknowledged fragments, by recipient. Those of stubborn messages stay listed.
+    /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
+    /// until stopped) stay listed.
     private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
     /// The logged messages that are still in an inbox, by number.
     private var logged: [UInt64: (id: RequestID, place: Int)] = [:]

@@ -115,7 +115,8 @@ final class ParticipantHandler: EnvironmentAccess {
         (outcome.stamp, outcome.consumedCount) = (memberList.peerStamp(clocks.stamp), taken.count)
         let trace = tracer.trace(of: handle)
         try check(step, outcome.stamp, trace)
-        // Only a message that must fit in one datagram can fail here, and reliable messages need not.
+        // Errors can be ignored: only a message that must fit in one datagram can fail here, and reliable
+        // messages have no such limit.
         outcome.sent = step.messages.compactMap {
             try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
         }

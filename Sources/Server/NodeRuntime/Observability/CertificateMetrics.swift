@@ -21,7 +21,11 @@ struct CertificateMetrics {
         // The label is the option name, not the path, because the metrics may be public.
         let family = metrics.family(
             "parley_tls_expiry_timestamp_seconds", .gauge,
-            help: "Earliest expiry of each kind in each TLS file, in seconds since 1970; 0 if there is none.",
+            help:
+                """
+                Earliest expiry time in each TLS file, by file and kind of item, in seconds since 1970; 0 if \
+                there is none.
+                """,
             labels: ["file", "kind"])
         let series: [(String, Expiry.Kind)] = [
             ("tls-cert", .certificate), ("tls-cert", .intermediate), ("tls-ca", .authority), ("tls-ca", .crl),

@@ -18,16 +18,16 @@ extension Store.Operation {
         case .batch(let puts, let createOnly): "\(createOnly ? "create" : "put") \(puts.count) keys"
         case .compact(let revision): "compact below revision \(revision)"
         case .transaction(let transaction):
-            "transaction: \(transaction.conditions.count) guards, \(transaction.then.count) or "
-                + "\(transaction.otherwise?.count ?? 0) operations"
+            "transaction: \(transaction.conditions.count) guards, \(transaction.then.count) operations "
+                + "on success, \(transaction.otherwise?.count ?? 0) on failure"
         case .leasedPut(let key, let value, _, _, _): "put \(text(key)) (\(value.count) bytes) under a lease"
         case .coordinate(.announce(let announcement)):
             "broadcast \(announcement.body.count) bytes to all nodes on channel '\(announcement.channel)'"
         case .coordinate(let command): "\(command)"
-        case .typed(let type, let operation): "\(operation.summary) as \(type)"
+        case .typed(let type, let operation): "\(operation.summary) with content type \(type)"
         case .fenced(let fences, let operation):
             "\(operation.summary), if "
-                + fences.map { "\($0.lock.kind) '\($0.lock.name)' is held with \($0.token)" }
+                + fences.map { "\($0.lock.kind) '\($0.lock.name)' is held with fencing token \($0.token)" }
                 .joined(separator: " and ")
         }
     }

@@ -14,10 +14,11 @@ struct LinkMetrics {
     init(_ metrics: inout Metrics) {
         messages = metrics.family(
             "parley_link_messages_total", .counter,
-            help: "Link messages, by delivery guarantee (rung) and event.",
+            help: "Messages on the UDP links between nodes, by delivery guarantee (label rung) and event.",
             labels: ["rung", "event"])
         payloads = metrics.family(
-            "parley_link_payloads_total", .counter, help: "Link datagram payloads, by event.",
+            "parley_link_payloads_total", .counter,
+            help: "Datagram payloads on the UDP links between nodes, by event.",
             labels: ["event"])
         events = metrics.family(
             "parley_events_total", .counter, help: "Gossiped events, by outcome.",
@@ -32,7 +33,8 @@ struct LinkMetrics {
             }
         }
         broadcasts = metrics.family(
-            "parley_broadcasts_total", .counter, help: "Broadcast messages, by event.",
+            "parley_broadcasts_total", .counter,
+            help: "Broadcast messages handled by this node, by type of event.",
             labels: ["event"])
     }
 

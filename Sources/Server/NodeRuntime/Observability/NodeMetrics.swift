@@ -54,7 +54,7 @@ final class NodeMetrics {
     /// Bytes of the log on disk.
     var logBytes = 0
 
-    /// The event loop delay above which a turn counts as late.
+    /// The delay above which an event loop iteration counts as late.
     static let delayThreshold = Instant.TimeAmount.milliseconds(100)
 
     private struct RouteKey: Hashable {

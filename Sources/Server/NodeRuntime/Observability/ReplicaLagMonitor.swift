@@ -39,7 +39,8 @@ struct ReplicaLagMonitor {
         }
     }
 
-    /// Returns the age of a peer's replica; nil if it has not been current since this node became leader.
+    /// Returns how stale a peer's replica is; nil if the peer has not been up to date since this node became
+    /// leader.
     func age(of peer: PeerView, commit: LogIndex, now: Instant) -> Instant.TimeAmount? {
         peer.match >= commit ? .zero : samples[peer.id]?.reached.map { now - $0 }
     }

@@ -19,13 +19,22 @@ struct StatusMetrics {
     private typealias Definition = (name: String, help: String, value: @Sendable (Sample) -> Double)
 
     private static let definitions: [Definition] = [
-        ("parley_raft_term", "The node's term.", { Double($0.status.term.rawValue) }),
+        ("parley_raft_term", "This node's current Raft term.", { Double($0.status.term.rawValue) }),
         ("parley_raft_is_leader", "1 if this node is the leader.", { $0.status.role == .leader ? 1 : 0 }),
         ("parley_raft_has_leader", "1 if this node knows a leader.", { $0.status.leader == nil ? 0 : 1 }),
-        ("parley_raft_commit_index", "Last committed entry.", { Double($0.status.commitIndex.rawValue) }),
-        ("parley_raft_applied_index", "Last applied entry.", { Double($0.status.appliedIndex.rawValue) }),
-        ("parley_raft_last_index", "Last entry of the log.", { Double($0.status.lastIndex.rawValue) }),
-        ("parley_voters", "Voting members.", { Double($0.status.voters.count) }),
+        (
+            "parley_raft_commit_index", "Index of the last committed log entry.",
+            { Double($0.status.commitIndex.rawValue) }
+        ),
+        (
+            "parley_raft_applied_index", "Index of the last applied log entry.",
+            { Double($0.status.appliedIndex.rawValue) }
+        ),
+        (
+            "parley_raft_last_index", "Index of the last entry in this node's log.",
+            { Double($0.status.lastIndex.rawValue) }
+        ),
+        ("parley_voters", "Number of voting members.", { Double($0.status.voters.count) }),
         (
             "parley_voters_alive", "Voting members that are reachable from this node.",
             { Double($0.status.liveVoterCount) }
@@ -38,8 +47,15 @@ struct StatusMetrics {
         ("parley_store_revision", "The store's revision.", { Double($0.status.revision.rawValue) }),
         ("parley_store_keys", "Keys in the store.", { Double($0.status.keyCount) }),
         ("parley_store_bytes", "Bytes of keys and values.", { Double($0.status.logicalBytes) }),
-        ("parley_read_lag_seconds", "Age of this node's state.", { $0.status.lag.seconds }),
-        ("parley_wal_bytes", "Bytes of the log on disk.", { Double($0.status.logBytes) }),
+        (
+            "parley_read_lag_seconds",
+            "Seconds since this node was last known to be up to date with the leader.",
+            { $0.status.lag.seconds }
+        ),
+        (
+            "parley_wal_bytes", "Size of the write-ahead log on disk, in bytes.",
+            { Double($0.status.logBytes) }
+        ),
         ("parley_http_connections", "Open connections.", { Double($0.connections) }),
         (
             "parley_http_connections_limit", "Maximum number of open connections.",
@@ -54,7 +70,11 @@ struct StatusMetrics {
             "Connections rejected because the connection limit was reached.",
             { Double($0.server.rejected) }
         ),
-        ("parley_requests_pending", "Requests that wait for the replica.", { Double($0.requests) }),
+        (
+            "parley_requests_pending",
+            "Requests that are waiting for Raft, for example for a commit or a read index.",
+            { Double($0.requests) }
+        ),
         (
             "parley_waiters", "Requests that wait for an event, such as long polls and lock waits.",
             { Double($0.waiters) }
@@ -73,7 +93,7 @@ struct StatusMetrics {
             "parley_http_sent_bytes_total", "Bytes written to clients and peers.",
             { Double($0.server.bytesSent) }
         ),
-        // The names used by the first release.
+        // Metric names from the first release, kept for compatibility.
         (
             "parley_http_received_bytes", "The same as parley_http_received_bytes_total.",
             { Double($0.server.bytesReceived) }
@@ -113,7 +133,7 @@ struct StatusMetrics {
 /// The per-peer metrics.
 private struct PeerMetrics {
     private let sent, received, failed, roundTrip, lag, isBehind: Metrics.Family
-    /// The names used by the first release.
+    /// The same metrics under their names from the first release, kept for compatibility.
     private let oldSent, oldReceived, oldFailed: Metrics.Family
     private var known: Set<String> = []
 

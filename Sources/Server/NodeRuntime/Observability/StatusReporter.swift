@@ -88,8 +88,8 @@ final class StatusReporter: EnvironmentAccess {
     }
 }
 
-/// A copy of the loop's state for status requests. It is copied once because the compiler tracks each use of
-/// a part of a noncopyable value, which took minutes for this many.
+/// A copy of the event loop's state, for status requests. Reading these many fields directly from noncopyable
+/// values took minutes to compile, so they are copied once.
 private struct NodeView {
     let node: Node
     let configuration: NodeConfiguration
@@ -231,7 +231,7 @@ private struct NodeView {
         return view
     }
 
-    /// When the node was last known to be current.
+    /// When the node was last known to be up to date with the leader.
     private var current: Instant? { node.replica.raft.isReady ? now : node.replica.currentAsOf }
     private var isFresh: Bool { current.map { now - $0 <= configuration.electionTimeout * 4 } ?? false }
 
@@ -251,14 +251,16 @@ private struct NodeView {
                 reason: "it was removed from the cluster"),
             .init(
                 name: "vote", probes: [.readyz], isPassing: missingVote == nil,
-                reason: missingVote ?? "it has its vote"),
+                reason: missingVote ?? "this node may vote"),
             .init(
                 name: "leader", probes: [.readyz, .startupz], isPassing: leaderHint != nil,
                 reason: "no leader is known"),
             .init(
                 name: "current", probes: [.readyz, .startupz], isPassing: isFresh,
-                reason: current.map { "last known to be current \((now - $0).milliseconds) ms ago" }
-                    ?? "not known to be current since it started"),
+                reason: current.map {
+                    "this node was last known to be up to date \((now - $0).milliseconds) ms ago"
+                }
+                    ?? "this node has not been confirmed as up to date since it started"),
             .init(
                 name: "history", probes: [.readyz],
                 isPassing: !node.replica.keyspace.history.isPendingRestore,

@@ -18,7 +18,7 @@ final class TransitionLog {
         var subject: String
         var from, to, cause, reason: String
         var details: [(name: String, value: TransitionRecord.Detail)] = []
-        /// The permission required to read its subject.
+        /// The permission required to read the resource that the transition is about.
         var requiredPermission = RequiredPermission(.read, .cluster)
 
         /// Creates a transition from the typed states and cause in the algorithm's specification.
@@ -64,7 +64,7 @@ final class TransitionLog {
         }
     }
 
-    /// Differs for each process of the node.
+    /// Identifies this run of the node; it changes with each restart.
     let process: UInt64
     /// The total number of records ever appended.
     private(set) var placed: UInt64 = 0

@@ -54,8 +54,8 @@ final class TransitionRecorder: EnvironmentAccess {
         record(entry)
     }
 
-    /// The task's kind is looked up only if there are users. Without it, the transition requires permission
-    /// to read all tasks.
+    /// Returns the permission required to read a task's transition. The task's kind is looked up only if
+    /// there are users. If the kind is unknown, permission to read all tasks is required.
     private func permissionToRead(_ task: TaskID) -> RequiredPermission {
         let kind =
             core.node.replica.keyspace.access.isBootstrapped
@@ -103,6 +103,6 @@ extension TransitionLog.Step {
 }
 
 extension AlgorithmSpecification {
-    /// Cached, because every lock transition needs one.
+    /// The specification of each lock kind. Cached, because every lock transition needs one.
     static let locks = Dictionary(uniqueKeysWithValues: LockKind.allCases.map { ($0, lock($0)) })
 }

@@ -12,7 +12,7 @@ struct WatchMetrics {
     init(_ metrics: inout Metrics) {
         watchers = metrics.gauge("parley_watchers", help: "Open watches.")
         behind = metrics.gauge(
-            "parley_watchers_behind", help: "Open watches that are catching up from the history.")
+            "parley_watchers_behind", help: "Open watches that are catching up on past revisions.")
         lockWatchers = metrics.gauge(
             "parley_claim_watchers", help: "Open watches of locks and elections.")
         counters = [
@@ -28,10 +28,10 @@ struct WatchMetrics {
                 help: "Watches that ended because their next revision was compacted."),
             metrics.counter(
                 "parley_claim_watch_states_sent_total",
-                help: "States sent to lock and election watches, counted once per watch."),
+                help: "State updates sent to lock and election watches, counted once per watch."),
             metrics.counter(
                 "parley_claim_watch_states_written_total",
-                help: "States encoded for lock and election watches."),
+                help: "State updates encoded for lock and election watches."),
             metrics.counter(
                 "parley_claim_watch_passed_over_total",
                 help: "Times that a lock or election watch was skipped because its client was not reading."),

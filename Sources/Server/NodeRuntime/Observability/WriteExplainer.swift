@@ -13,7 +13,8 @@ final class WriteExplainer: LoopComponent {
     private let core: ReplicaCore
     /// The timings of the writes in flight that asked for an explanation.
     private var writeTimes = WriteTimings()
-    /// When the final phase of the last turn started. Updated only while writes are being timed.
+    /// When the final phase of the last event loop iteration started. Updated only while writes are being
+    /// timed.
     private var turnEnd = Instant.zero
 
     init(environment: NodeEnvironment, core: ReplicaCore) {

@@ -11,17 +11,18 @@ struct WriteTimings {
     /// The timestamps of one write.
     struct Times {
         var arrived: Instant
-        /// When it was last submitted to the local disk and the peers, or forwarded to the leader.
+        /// When the write was last submitted to the local disk and the peers, or forwarded to the leader.
         var sent: Instant?
-        /// Whether it was forwarded to the leader.
+        /// Whether the write was forwarded to the leader.
         var isForwarded = false
-        /// The sequence number of the persist that writes it, if this node is the leader.
+        /// The sequence number of the write-ahead log batch that contains the write, if this node is the
+        /// leader.
         var sequence: UInt64?
-        /// When that persist became durable.
+        /// When the write became durable in this node's write-ahead log.
         var durable: Instant?
-        /// Its index in this node's log.
+        /// The write's index in this node's log.
         var index: LogIndex?
-        /// When this node learned that it was committed.
+        /// When this node learned that the write was committed.
         var committed: Instant?
     }
 
@@ -53,7 +54,7 @@ struct WriteTimings {
         }
     }
 
-    /// Records that everything up to this persist is durable locally.
+    /// Records that all write-ahead log batches up to this sequence number are durable on this node.
     mutating func recordDurable(_ sequence: UInt64, at now: Instant) {
         for (id, times) in byRequest {
             guard let persistSequence = times.sequence, persistSequence <= sequence, times.durable == nil

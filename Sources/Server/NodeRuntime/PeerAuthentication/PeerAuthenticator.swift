@@ -7,7 +7,8 @@ import Replication
 import Store
 import WatchProtocol
 
-/// Everything that peer authentication depends on, so that a turn can tell cheaply whether to update it.
+/// All inputs of peer authentication. The event loop compares them with the previous values to detect cheaply
+/// whether an update is needed.
 struct PeerAuthenticationInputs: Equatable {
     var keyring = -1
     var levels = 0
@@ -66,7 +67,7 @@ final class PeerAuthenticator: LoopComponent {
                 || core.node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
         guard inputs != applied else { return }
         if inputs.keyring != applied.keyring {
-            // If the transport's queue is full, the next turn tries again.
+            // If the transport's queue is full, the next event loop iteration tries again.
             guard peerChannel.post(.setHeaders(headers: peerHeaders(configuration, memberList, keyring)))
             else { return }
         }
@@ -86,7 +87,7 @@ final class PeerAuthenticator: LoopComponent {
         }
         let policy = datagramPolicy(at: inputs.level)
         datagrams.setKeys(keyring.keys, policy)
-        // Without a leader nothing else would start the exchange.
+        // Ask the peers for the peer secret. Without a leader, nothing else would start that exchange.
         if policy.encrypts, policy.keys.isEmpty {
             for peer in memberList.peers { keyring.compare(with: peer.name) }
         }
@@ -95,7 +96,7 @@ final class PeerAuthenticator: LoopComponent {
     private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
         let keys = gate.keyring.keys.map(\.bytes)
         let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
-        // While a cluster key is being introduced, only the secret is known to all nodes.
+        // While a cluster key is being introduced, only the generated peer secret is known to all nodes.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
         policy.isMigrating = configuration.allowsInsecure
         guard configuration.maxFormatLevel >= .peerSecret,
@@ -104,7 +105,8 @@ final class PeerAuthenticator: LoopComponent {
         policy.encrypts = true
         policy.acceptsPlaintext = configuration.allowsInsecure || level < .peerSecret
         guard level < .peerSecret else { return policy }
-        // A peer's level is forgotten with its last connection, which followers close when it is idle.
+        // A peer's format level is forgotten when its last connection closes, and followers close idle
+        // connections.
         let older = core.node.links.indices.filter { index in
             formatLevels.levels[index].map { $0.level < .peerSecret }
                 ?? datagrams.policy.plaintextPeers.contains(core.node.links[index].id)
@@ -140,8 +142,9 @@ final class PeerAuthenticator: LoopComponent {
             ? "the cluster keys differ, this node's certificate is not that of a node, or " : ""
         validator.warn(
             of: peer,
-            "rejected messages with status 403: \(causes)the two can't exchange the peer secret, "
-                + "because one does not list the other as a member or is not at its member URL; for a "
-                + "member, copy the file peer-secret from a working node and restart it")
+            "rejected messages with status 403: \(causes)the two nodes can't exchange the peer secret, "
+                + "because one does not list the other as a member or is not reachable at its member URL; "
+                + "if the rejected node is a member, copy the file peer-secret to it from a working node "
+                + "and restart it")
     }
 }

@@ -5,11 +5,12 @@ import Platform
 import Store
 import Synchronization
 
-/// The credentials by which nodes recognise each other: the operator's cluster keys and the generated secret.
+/// The credentials by which nodes recognise each other: the operator's cluster keys and the generated peer
+/// secret.
 ///
-/// A node that lacks the secret proves its membership by its address. It reads a peer's ``SecretOffer``, and
-/// asks for a delivery; the peer sends the secret to the member's URL, never to the caller. The node accepts
-/// only a secret that matches an offer which it has read itself.
+/// A node that lacks the secret proves its membership by being reachable at its member URL. It reads a peer's
+/// ``SecretOffer`` and asks for the secret; the peer sends the secret to the member URL, never in its
+/// response. The node accepts only a secret that matches an offer which it has read itself.
 final class PeerKeyring: Sendable {
     static let path = "/peer/secret"
     private static let keyHeader = "Parley-Peer-Proof"
@@ -24,7 +25,8 @@ final class PeerKeyring: Sendable {
 
     struct Peer: Sendable, Equatable {
         var url: String
-        /// False for a node that has only introduced itself: it never gets the secret.
+        /// Whether the peer is a known member. A node that has only contacted this one, and is not a known
+        /// member, never gets the secret.
         var isMember: Bool
     }
 
@@ -145,7 +147,7 @@ final class PeerKeyring: Sendable {
         }
     }
 
-    /// Lets the next delivery of this secret replace the current one.
+    /// Allows the secret that `offer` describes to replace the current secret when it is delivered.
     func expect(_ offer: SecretOffer) {
         state.withLock { state in
             state.expected.removeAll { $0.summary.fingerprint == offer.summary.fingerprint }

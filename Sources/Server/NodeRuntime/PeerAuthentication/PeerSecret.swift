@@ -24,7 +24,7 @@ struct PeerSecret: Sendable, Equatable {
         }
     }
 
-    /// 64 hexadecimal digits.
+    /// The secret, as 64 hexadecimal digits.
     let text: Redacted
     let summary: Summary
     /// The value sent in requests. It does not reveal the datagram key.
@@ -81,7 +81,8 @@ extension SecretOffer {
 /// The file `peer-secret` of a data directory: the secret on one line, and its offer on the next.
 struct PeerSecretFile: Equatable {
     var secret: PeerSecret
-    /// Stored here because a restarting node knows its auth state only after it has applied its log.
+    /// Whether peers must present the secret. It is stored in the file because a restarting node knows
+    /// whether authentication is enabled only after it has applied its log.
     var isRequired: Bool
 
     func write(to directory: String) throws(SystemError) {

@@ -8,7 +8,7 @@ import Store
 /// backup and are never served, so they can key a proof that no other user can compute.
 struct RestoreProof: Sendable, Equatable {
     static let header = "Parley-Peer-Restore"
-    /// Bounds the header and the work per request.
+    /// The maximum number of proofs. It bounds the header size and the work per request.
     static let maxProofs = 8
 
     private var proofs: [String] = []
@@ -16,7 +16,7 @@ struct RestoreProof: Sendable, Equatable {
 
     init() {}
 
-    /// - Parameter isRestored: whether this node's history began with a restore.
+    /// - Parameter isRestored: whether this node's cluster was restored from a backup.
     init(_ access: Access, isRestored: Bool) {
         let passwords = access.users.values.filter(\.isAdministrator).compactMap { user in
             user.password.map { (createdAt: user.createdAt, hash: $0.bytes) }
@@ -24,7 +24,7 @@ struct RestoreProof: Sendable, Equatable {
         let tokens = access.tokens.values.filter {
             $0.expiresAt == nil && $0.isUnrestricted && access.users[$0.user]?.isAdministrator == true
         }
-        // The oldest credentials are the ones that both histories are most likely to have.
+        // The oldest credentials are the most likely to exist in both the original and the restored cluster.
         let credentials = (passwords + tokens.map { (createdAt: $0.createdAt, hash: $0.digest.bytes) })
             .sorted { ($0.createdAt, fnv1a($0.hash)) < ($1.createdAt, fnv1a($1.hash)) }
         proofs = credentials.prefix(Self.maxProofs).map {

@@ -45,7 +45,7 @@ struct SecretClient: ~Copyable {
         return (try? perform("POST", url, Array(name.utf8)))?.status
     }
 
-    /// Failures are ignored, because the member will ask again.
+    /// Sends the secret to a member. Failures are ignored, because the member will ask again.
     mutating func deliver(_ secret: PeerSecret, to url: String) {
         _ = try? perform("PUT", url, secret.text.bytes)
     }

@@ -31,7 +31,8 @@ struct SecretExchange: ~Copyable {
 }
 
 private struct ExchangeLoop: ~Copyable {
-    /// Any client can trigger work, so rounds are rate limited.
+    /// The minimum time between rounds of the exchange. Any client can trigger a round, so rounds are rate
+    /// limited.
     private static let pause = Instant.TimeAmount.milliseconds(20)
     private static let maxBackoff = Instant.TimeAmount.seconds(2)
 
@@ -74,7 +75,7 @@ private struct ExchangeLoop: ~Copyable {
         guard !comparisons.isEmpty || !work.deliveries.isEmpty else { return }
         let peers = keyring.peers
         attempts = attempts.filter { peers[$0.key] != nil && Clock.now() < $0.value.next + Self.maxBackoff }
-        // A client per round keeps no idle connections open.
+        // Each round uses a new client, so that no idle connections stay open.
         var client = SecretClient(keyring, name: configuration.name, files: files)
         for name in work.deliveries where !isStopped() {
             guard let secret = keyring.secret, let peer = peers[name], peer.isMember else { continue }
@@ -92,7 +93,8 @@ private struct ExchangeLoop: ~Copyable {
         }
     }
 
-    /// If this node's secret wins, the request itself makes the peer compare the two.
+    /// Compares this node's secret with a peer's. If this node's secret takes precedence, nothing more is
+    /// needed, because the request itself makes the peer start its own comparison.
     private func compare(
         with peer: PeerKeyring.Peer, among peers: [String: PeerKeyring.Peer], _ client: inout SecretClient
     ) {

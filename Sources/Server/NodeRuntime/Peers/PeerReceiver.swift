@@ -75,13 +75,17 @@ final class PeerReceiver: EnvironmentAccess {
         discovery.recordCaller(request, of: envelope.cluster, on: handle)
         guard envelope.cluster == memberList.cluster else {
             let detail =
-                "this node belongs to cluster \(memberList.cluster), the message to \(envelope.cluster)"
+                """
+                this node belongs to cluster \(memberList.cluster), but the message is for cluster \
+                \(envelope.cluster)
+                """
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
-        // The JSON encoding is for hand-written requests and has no history field.
+        // The JSON encoding is for hand-written requests and has no field for the cluster's history ID, so
+        // assume this node's.
         if isJSON { envelope.history = core.node.replica.keyspace.history }
-        // Checked first, because node IDs are meaningless in another history, even for detecting a removed
-        // sender.
+        // The history ID is checked first, because node IDs from another bootstrap or restore are meaningless
+        // here, even for detecting a removed sender.
         if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
@@ -99,13 +103,13 @@ final class PeerReceiver: EnvironmentAccess {
         guard envelope.to == memberList.localID, let index else {
             let detail =
                 """
-                the message is from node \(envelope.from) to node \(envelope.to); this is \
+                the message is from node \(envelope.from) to node \(envelope.to), but this is node \
                 \(memberList.localID)
                 """
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
         guard envelope.group == .first else {
-            return responder.rejectPeer(handle, .badRequest, "there is no group \(envelope.group)")
+            return responder.rejectPeer(handle, .badRequest, "there is no Raft group \(envelope.group)")
         }
         if request.query.elementsEqual(PeerValidator.removalQuery.utf8) {
             validator.recordRemoval(by: envelope.from)

@@ -24,7 +24,8 @@ final class PeerSender: EnvironmentAccess {
     private let clocks: ClockService
     private let explainer: WriteExplainer
     private let injector: FaultInjector?
-    /// The status sent in the query string of each peer request, and when to send a request just for that.
+    /// This node's status (lagging nodes and resource shortages), which is sent in the query string of each
+    /// peer request.
     private var statusQuery = ""
     private var nextStatusAt = Instant.zero
 
@@ -96,12 +97,12 @@ final class PeerSender: EnvironmentAccess {
         transport.respond(to: RequestHandle(request), response)
     }
 
-    /// Sends an empty batch, for the sake of its headers. Each peer gets one when it appears, because
-    /// followers rarely contact each other otherwise.
+    /// Sends an empty message batch, so that the peer receives this node's headers. Each new peer gets one,
+    /// because followers rarely contact each other otherwise.
     func greet(_ peer: NodeID) { post(core.node.envelope([], 0, to: peer)) }
 
-    /// Updates the status sent to peers. Only requests carry it, but much peer traffic travels in responses,
-    /// so extra requests are sent for it.
+    /// Updates the status that is sent to peers. Only requests carry the status, but much peer traffic
+    /// travels in responses, so extra requests are sent to deliver it.
     func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
         let raft = core.node.replica.raft
         let isLeader = raft.role == .leader
@@ -116,7 +117,7 @@ final class PeerSender: EnvironmentAccess {
             shortage?.query, lagging.isEmpty ? nil : ReplicaLagMonitor.queryParameter(for: lagging),
         ]
         .compactMap { $0 }.joined(separator: "&")
-        // A return to normal is sent once.
+        // When there is no longer anything to report, the empty status is sent once.
         guard statusQuery.isEmpty ? !previous.isEmpty : previous.isEmpty || now >= nextStatusAt else {
             return
         }

@@ -13,9 +13,11 @@ import WAL
 import Watches
 import Wire
 
-/// Checks that a peer addresses this node and shares its history, and logs problems with peers.
+/// Checks that a peer's request is addressed to this node and comes from the same cluster history (the same
+/// bootstrap or restore). Also logs problems with peers.
 final class PeerValidator: EnvironmentAccess {
-    /// The part of a rejection by which the sender recognises it.
+    /// The text in a rejection by which the sender recognises that the two nodes come from different
+    /// bootstraps or restores.
     private static let foreignHistory = "has another history"
     /// The text by which a node recognises that it was removed.
     static let removalMessage = "was removed from the cluster"
@@ -27,7 +29,7 @@ final class PeerValidator: EnvironmentAccess {
     private let responder: Responder
     /// The last warning logged about each peer.
     private var warnings: [NodeID: (text: String, loggedAt: Instant)] = [:]
-    /// The last non-member from another history that contacted this node.
+    /// The last non-member that contacted this node from another bootstrap or restore of the cluster.
     private var foreignCaller: (url: String, calledAt: Instant)?
 
     init(environment: NodeEnvironment, core: ReplicaCore, responder: Responder) {
@@ -36,10 +38,11 @@ final class PeerValidator: EnvironmentAccess {
         self.responder = responder
     }
 
-    /// The query that names this node's history in a request to a peer. Earlier releases ignore it.
+    /// The query string that carries this node's history ID in a request to a peer. Earlier releases ignore
+    /// it.
     var historyQuery: String { "?history=\(core.node.replica.keyspace.history)" }
 
-    /// Rejects a request that comes from another history. Returns whether it did.
+    /// Rejects a request from a node of another bootstrap or restore. Returns whether it did.
     func rejectsHistory(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
         guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
             core.node.rejects(stamp, of: peer)
@@ -54,7 +57,13 @@ final class PeerValidator: EnvironmentAccess {
             let url = request.fieldText("parley-peer-url").flatMap({ ClusterMember.normalised(url: $0) })
         {
             if foreignCallerStats.isEmpty {
-                report(.warning("\(url) counts this node as a member of a cluster with another history"))
+                report(
+                    .warning(
+                        """
+                        \(url) counts this node as a member of a cluster with another history (another \
+                        bootstrap or restore)
+                        """
+                    ))
             }
             foreignCaller = (url, now)
         }
@@ -63,7 +72,8 @@ final class PeerValidator: EnvironmentAccess {
         responder.rejectPeer(handle, .misdirectedHost, detail)
     }
 
-    /// Whether a response rejects this node's history; records that if it does.
+    /// Whether a peer rejected a request because this node comes from another bootstrap or restore. If so,
+    /// the rejection is recorded.
     func isHistoryRejected(_ status: Int, _ body: [UInt8], by peer: NodeID) -> Bool {
         guard status == 421, String(decoding: body, as: UTF8.self).contains(Self.foreignHistory) else {
             return false
@@ -73,7 +83,8 @@ final class PeerValidator: EnvironmentAccess {
         return true
     }
 
-    /// The doctor's check for such a caller, for as long as it keeps calling.
+    /// The `parley doctor` check that reports a non-member from another bootstrap or restore, for as long as
+    /// it keeps contacting this node.
     var foreignCallerStats: [any DiagnosticCheck] {
         guard let caller = foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
         return [ForeignCallerStats(url: caller.url)]
@@ -84,16 +95,17 @@ final class PeerValidator: EnvironmentAccess {
         guard memberList.member(peer) != nil else { return }
         warn(
             of: peer,
-            "has data of another bootstrap or restore than this node, so the two exchange no messages; "
-                + "parley doctor says what to do")
+            "has data of another bootstrap or restore than this node, so the two nodes exchange no "
+                + "messages; run parley doctor for advice")
     }
 
-    /// Returns the body of a poll. It names the recipient, so that no other node responds.
+    /// Returns the body of a status query to a peer. The body names the recipient, so that no other node
+    /// responds.
     func queryBody(from sender: NodeID, to receiver: NodeID) -> [UInt8] {
         Array("\(memberList.cluster) \(receiver) \(sender)".utf8)
     }
 
-    /// Returns the sender of a poll, if this node is its recipient.
+    /// Returns the sender of a peer's status query, if this node is its recipient.
     func sender(in request: Request) -> NodeID? {
         // The sender's ID is the last field.
         let number = String(decoding: request.body, as: UTF8.self).split(separator: " ").last

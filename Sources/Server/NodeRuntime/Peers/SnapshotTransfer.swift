@@ -60,11 +60,12 @@ final class SnapshotTransfer: EnvironmentAccess {
         }
         let parts = name.split(separator: "-")
         guard parts.count == 2, let index = UInt64(parts[0]), let term = UInt64(parts[1]) else {
-            return responder.rejectPeer(handle, .badRequest, "a snapshot is named {index}-{term}")
+            return responder.rejectPeer(
+                handle, .badRequest, "a snapshot name must have the form {index}-{term}")
         }
         guard let range = ByteRange(request.fieldText("range")) else {
             return responder.rejectPeer(
-                handle, .badRequest, "a snapshot is served in ranges: Range: bytes=FIRST-LAST")
+                handle, .badRequest, "a snapshot request needs the header Range: bytes=FIRST-LAST")
         }
         checkpointQueue.deliver(
             .serve(

@@ -42,7 +42,7 @@ final class HoldManager: LoopComponent {
 
     func hold(of handle: RequestHandle) -> LeaseHold? { table[handle] }
 
-    /// Ends the stream of a lease that is gone.
+    /// Ends the streams that hold the lease with this row key, if the lease no longer exists.
     func rowChanged(_ row: RowKey) {
         guard !table.isEmpty else { return }
         for handle in table.handles(holding: row) {
@@ -118,7 +118,8 @@ final class HoldManager: LoopComponent {
         deadline = table.nextDue()
     }
 
-    /// A third of the time to live, so that two renewals may fail, and short enough to serve as a heartbeat.
+    /// Returns the time between renewals: a third of the time to live, so that two renewals may fail, and at
+    /// most ten seconds, so that renewals also serve as a heartbeat.
     private static func renewalInterval(_ timeToLive: Instant.TimeAmount) -> Instant.TimeAmount {
         min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(10))
     }
@@ -129,7 +130,7 @@ final class HoldManager: LoopComponent {
             return endLost(handle, hold)
         }
         if let lock = hold.lockRequest, !submitter.isHeld(by: lock) {
-            return end(handle, .notHolder, "it was released or revoked by another request")
+            return end(handle, .notHolder, "the held resource was released or revoked by another request")
         }
         hold.timeToLive = .milliseconds(Int(lease.settings.timeToLive))
         hold.validUntil = start + hold.timeToLive
@@ -184,7 +185,8 @@ final class HoldManager: LoopComponent {
         release(hold, of: handle)
     }
 
-    /// Releases a hold. If other users have attached something meanwhile, the lease is left to expire.
+    /// Releases a held lease. If other users have attached something to the lease meanwhile, it is left to
+    /// expire instead.
     func release(_ hold: LeaseHold, of handle: RequestHandle) {
         guard let command = hold.onDisconnect, permissions.denial(ofEnd: command, on: handle) == nil else {
             return
@@ -200,7 +202,8 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// Returns the lease of an outcome that can be held.
+    /// Returns the lease in a write's outcome, if the outcome has one that the node can keep alive for the
+    /// client.
     func heldLease(_ outcome: Outcome) -> Lease? {
         switch outcome {
         case .coordinated(.lease(.granted(let lease))), .coordinated(.lease(.renewed(let lease))): lease
@@ -219,9 +222,9 @@ final class HoldManager: LoopComponent {
         for handle in table.handles(holding: RowKey(.lease, lease)) { sendAssignment(to: handle) }
     }
 
-    /// Sends a stream its member's assignment, if that is new. Of several changes in one turn only the last
-    /// is sent. That is safe because a partition moves to another member only after this one has acknowledged
-    /// a generation without it.
+    /// Sends a group member's partition assignment on its stream, if the assignment is new. Of several
+    /// changes in one event loop iteration only the last is sent. That is safe, because a partition moves
+    /// only after its previous owner has acknowledged a generation without that partition.
     private func sendAssignment(to handle: RequestHandle) {
         guard var hold = table[handle], var member = hold.member,
             // A fenced process must not learn its successor's tokens.

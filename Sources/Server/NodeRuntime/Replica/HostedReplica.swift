@@ -128,7 +128,7 @@ final class HostedReplica: LoopComponent {
 
     // MARK: Effects
 
-    /// Performs the effects of this turn, in order.
+    /// Performs the effects of this event loop iteration, in order.
     func performEffects(delegate: some HostedReplicaDelegate) {
         for index in effects.indices { perform(effects[index], delegate) }
         effects.removeAll(keepingCapacity: true)

@@ -59,7 +59,9 @@ final class LeadershipHandler: EnvironmentAccess {
             return finish(.transferred(from: leader.name, to: leader.name, term: core.node.replica.raft.term))
         }
         if core.node.replica.raft.role == .leader {
-            guard memberList.members.count > 1 else { return finish(.rejected("there is no other member")) }
+            guard memberList.members.count > 1 else {
+                return finish(.rejected("there is no other member to transfer leadership to"))
+            }
             core.step(.transferLeadership(to: target))
         } else {
             switch plan.routing {

@@ -17,7 +17,8 @@ final class ReplicaCore: EnvironmentAccess {
     var pending = RequestTable()
     var leaderHint: ResponseContext.Leader?
     var leaderSince: WallTime?
-    /// Why clients are rejected; follows `node.outOfService` at the end of a turn.
+    /// Why client requests are rejected; nil while the node is in service. Updated from `node.outOfService`
+    /// at the end of each event loop iteration.
     var outOfService: OutOfService?
     private var requestIDs: RequestIDGenerator
 
@@ -32,7 +33,8 @@ final class ReplicaCore: EnvironmentAccess {
         requestIDs = RequestIDGenerator(seed: seed)
     }
 
-    /// Passes an event to the node. Its effects are performed at the end of the turn.
+    /// Passes an event to the node. The resulting effects are performed at the end of the event loop
+    /// iteration.
     func step(_ event: NodeEvent) { node.step(event, at: now, wall: logTime) }
 
     var deadline: Instant { Self.deadline(of: &node) }
@@ -48,8 +50,8 @@ final class ReplicaCore: EnvironmentAccess {
             revision: node.replica.keyspace.revision, term: node.replica.raft.term, leader: leaderHint)
     }
 
-    /// The time since this node was last known to be current, in milliseconds; nil if it has not been current
-    /// since it started.
+    /// The time since this node was last known to be up to date, in milliseconds; nil if it has not been up
+    /// to date since it started.
     var lagMilliseconds: Int64? { node.replica.currentAsOf.map { max(0, (now - $0).milliseconds) } }
 
     /// Why the node has no vote; nil if it has one.

@@ -7,12 +7,12 @@ import Primitives
 import Replication
 import WAL
 
-/// Asks the peers at startup whether the cluster is new, and whether they remember more of this node than its
-/// data directory holds. `VoteEligibility` decides; this is its I/O.
+/// Asks the peers at startup whether the cluster is new, and whether they remember a later state of this node
+/// than its data directory holds. `VoteEligibility` makes the decision; this class performs the I/O.
 final class VoteEligibilityCheck: LoopComponent {
     /// The route at which a node that has just started polls its peers.
     static let path = "/peer/standing"
-    /// Batch numbers from here on identify these polls, not message batches.
+    /// Peer requests numbered from this value on are startup polls, not message batches.
     private static let firstQueryNumber: UInt64 = 1 << 62
 
     let environment: NodeEnvironment
@@ -64,7 +64,7 @@ final class VoteEligibilityCheck: LoopComponent {
         if nextWarning == .never { nextWarning = now + .seconds(3) }
         if now >= nextWarning {
             nextWarning = now + .seconds(30)
-            report(.warning("no vote yet: \(missingVote)"))
+            report(.warning("this node has no vote yet: \(missingVote)"))
         }
     }
 
@@ -96,7 +96,8 @@ final class VoteEligibilityCheck: LoopComponent {
         }
         guard let peer = memberList.peers.first(where: { $0.id == id }) else {
             return responder.rejectPeer(
-                handle, .misdirectedHost, "the request is for another node; this is \(memberList.localID)")
+                handle, .misdirectedHost,
+                "the request is for another node; this node's ID is \(memberList.localID)")
         }
         // The peer may have moved. If its old URL does not respond, the new one is tried.
         if let url = request.fieldText("parley-peer-url"), url != memberList.member(peer.id)?.url {

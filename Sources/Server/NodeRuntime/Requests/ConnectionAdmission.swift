@@ -19,7 +19,7 @@ final class ConnectionAdmission: Sendable {
     private let hasKeys: Bool
     /// Whether every client must authenticate as a user, with a token, a password or a certificate.
     private let isAuthEnabled = Atomic<Bool>(false)
-    /// Whether all members prove the cluster key. Earlier releases don't.
+    /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
     private let requiresKeyProof = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
     /// The requests rejected before their bodies were read that have not been collected yet.
@@ -107,21 +107,22 @@ final class ConnectionAdmission: Sendable {
             return !usesTLS && !requiresKeyProof.load(ordering: .relaxed)
         }
         guard keyring.isEnforced else { return true }
-        // The first route reveals nothing to its caller, and the second checks the token itself.
+        // The peer secret route reveals nothing to its caller, and the cluster view route checks the token
+        // itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
             || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
     }
 
-    /// The operator's credentials outlast a restore and can be revoked, so the proof is no substitute for
-    /// them.
+    /// Whether a request is admitted by its ``RestoreProof``. That proof cannot replace required cluster keys
+    /// or certificates, because those survive a restore and can be revoked.
     private func admitsRestoredPeer(_ request: Request) -> Bool {
         (allowsInsecure || !hasKeys && !identifiesPeers)
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
             && keyring.showsRestoreProof(request)
     }
 
-    /// Whether a peer request was admitted by its ``RestoreProof`` alone, which only permits the comparison
-    /// of histories.
+    /// Whether a peer request was admitted by its ``RestoreProof`` alone. Such a peer may only compare
+    /// history IDs with this node.
     func hasOnlyRestoreProof(_ request: Request, from connectionInfo: @autoclosure () -> ConnectionInfo)
         -> Bool
     {
@@ -130,12 +131,14 @@ final class ConnectionAdmission: Sendable {
 
     /// Whether a request has the credentials of a node, or the cluster has none to check.
     func isProvenPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
-        // Checked first, because it also detects a secret that differs.
+        // The peer secret is checked first, because the check also detects a peer whose secret differs from
+        // this node's.
         let hasSecret = keyring.checkSecret(of: request)
         if connectionInfo.certificate?.isNode == true || hasKeys && keyring.presentsKey(request) {
             return true
         }
-        // The operator's credentials can be revoked, so the generated secret is no substitute for them.
+        // The generated peer secret cannot replace configured cluster keys or certificates, because the
+        // operator must be able to revoke those.
         guard hasKeys || identifiesPeers else { return hasSecret || !keyring.isEnforced }
         return allowsInsecure && hasSecret
     }

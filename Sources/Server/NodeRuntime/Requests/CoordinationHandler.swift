@@ -93,8 +93,8 @@ final class CoordinationHandler: EnvironmentAccess {
         holds.begin(lease, plan, id, on: handle, response, HeldMember(outcome))
     }
 
-    /// Releases what a client acquired if it disconnected before the response. With an idempotency key it may
-    /// retry instead.
+    /// Releases the resource that a client acquired, if the client disconnected before the response. A client
+    /// with an idempotency key keeps the resource, because it may retry.
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
         guard plan.idempotencyKey == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
@@ -153,8 +153,8 @@ final class CoordinationHandler: EnvironmentAccess {
         }
     }
 
-    /// Returns whether a request with an empty result now waits: for a message, or for the queue itself,
-    /// which its first message creates.
+    /// Returns whether a request with an empty result was suspended for a retry. It then waits for a message,
+    /// or for the queue to be created by its first message.
     private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
         guard let options = plan.retry else { return false }
         guard outcome.isEmptyReceive || outcome.isMissingQueue else {
@@ -175,8 +175,8 @@ final class CoordinationHandler: EnvironmentAccess {
         return true
     }
 
-    /// Called when a request is rejected. If it was a retry, the next waiter retries after a short delay,
-    /// because without a leader or under overload all of them would be rejected.
+    /// Called when a request is rejected. If that request was a retry, the next waiter retries only after a
+    /// short delay, because without a leader or under overload every waiter would be rejected.
     func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
         guard waiters.finishRetry(handle) else { return }
         for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }

@@ -17,10 +17,11 @@ final class InFlightRequest {
     /// Whether its response has started or its client has disconnected.
     fileprivate(set) var hasEnded = false
     fileprivate var generation: UInt32 = 0
-    /// The request without its body, kept while authentication is off, so that its credentials can be checked
-    /// once it is enabled.
+    /// The request without its body. It is kept while authentication is off, so that its credentials can be
+    /// checked if authentication is enabled.
     private(set) var head: Request?
-    /// The additional permissions that the response then requires, because it started without a filter.
+    /// The additional permissions that the response requires if authentication is enabled later, because the
+    /// response started without a permission filter.
     var unfilteredPermissions: [RequiredPermission] = []
 
     init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {

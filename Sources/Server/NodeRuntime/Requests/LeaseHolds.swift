@@ -1,5 +1,5 @@
 // Leases held for connected clients, indexed by connection, lease and due time. There may be one per
-// connection, so a turn must touch only those that are affected.
+// connection, so each event loop iteration must touch only the affected leases.
 import Primitives
 import Store
 

@@ -7,8 +7,8 @@ import Replication
 import Store
 import WatchProtocol
 
-/// Caches the encoded states of locks and elections, so that each is encoded once per turn for all streams
-/// with the same view.
+/// Caches the encoded states of locks and elections, so that each is encoded once per event loop iteration
+/// for all streams with the same view.
 ///
 /// Only the node loop uses it.
 final class LockStateCache {

@@ -26,7 +26,7 @@ struct LongReadResult: Sendable {
 /// The thread that renders large responses, one at a time.
 struct ReadLoop: ~Copyable {
     private let api: HTTPAPI
-    /// Nil ends the thread.
+    /// The queue of reads to render. A nil element stops the thread.
     private let inbox: Mailbox<LongRead?>
     private let reports: Mailbox<NodeInput>
 

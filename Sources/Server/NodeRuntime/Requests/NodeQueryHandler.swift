@@ -89,7 +89,8 @@ final class NodeQueryHandler: EnvironmentAccess {
         }
         let isUnsure = isAhead || plan.view.names.contains { directory.home(of: $0) == nil }
         if isUnsure, plan.freshness.level != .linearizable {
-            // It may have just been created, and this node may not have applied that yet.
+            // The requested revision or participant may be so new that this node has not applied it yet.
+            // Retry as a linearizable read.
             var plan = plan
             plan.freshness.level = .linearizable
             return serve(plan, on: handle)
@@ -124,10 +125,11 @@ final class NodeQueryHandler: EnvironmentAccess {
             if status.participantLocation == .local, !participants.serve(plan, &status, on: handle) { return }
         }
         switch plan.view {
-        // At the end of a turn the term may already be new while the cached leader is still the old one.
+        // At the end of an event loop iteration the term may already be new while the cached leader is still
+        // the old one.
         case .leader where core.leaderHint?.name != core.node.replica.raft.leader.map(memberList.name(of:)):
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
-        // A learner never campaigns, so it remembers a leader that is long gone.
+        // A learner never campaigns, so it may still remember a leader that is long gone.
         case .leader where core.leaderHint == nil || quorum.failureReason != nil:
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         case .transitions(let limit, _): status.transitions = trail.newest(limit, of: .raft)

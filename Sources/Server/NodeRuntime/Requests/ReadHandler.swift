@@ -28,7 +28,7 @@ final class ReadHandler: LoopComponent {
     private let watches: WatchManager
     /// The number of responses being rendered on the read thread.
     private(set) var backgroundReadCount = 0
-    /// Reads that wait until the history is complete, at most one per connection.
+    /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
     init(
@@ -85,7 +85,8 @@ final class ReadHandler: LoopComponent {
 
     /// Handles a read whose read index could not be obtained.
     func fail(_ plan: ReadPlan, on handle: RequestHandle, since start: Instant, _ code: ProblemCode) {
-        // The read round only checked whether the client's revision is ahead of the cluster.
+        // For a stale read, the read index was requested only to check whether the client's revision is ahead
+        // of the cluster.
         if case .stale(nil, _) = plan.freshness.level {
             return attempt(plan, on: handle, consistency: .stale, since: start)
         }
@@ -94,7 +95,7 @@ final class ReadHandler: LoopComponent {
 
     private enum ReadPath { case now, later, never }
 
-    /// Decides whether a read is served from the local state now, after a read round, or not at all.
+    /// Decides whether a read is served from the local state now, after a ReadIndex round, or not at all.
     private func readPath(
         _ freshness: ReadConsistency, _ traits: RequestTraits, on handle: RequestHandle
     ) -> ReadPath {
@@ -111,7 +112,11 @@ final class ReadHandler: LoopComponent {
             if isPlanted(.oldCopyIsFresh), current == nil { current = environment.startedAt }
             if let current, now - current <= maxLag { return .now }
             if orLinearizable { return .later }
-            let reason = "no leader has confirmed this node's state since it started, so its age is unknown"
+            let reason =
+                """
+                no leader has confirmed this node's state since it started, so the node cannot tell how \
+                stale its data is
+                """
             responder.reject(
                 handle, .tooStale, traits, detail: current == nil ? reason : nil, lag: core.lagMilliseconds)
             return .never
@@ -178,7 +183,9 @@ final class ReadHandler: LoopComponent {
                     watch.view, states: streamer.lockStates, core: core, staleness: staleness,
                     api: responder.nativeAPI), head, limit: watch.maxItems, wait: watch.wait, plan.traits,
                 on: handle)
-        case .wait, .offload: preconditionFailure("the read has no response to send")
+        case .wait, .offload:
+            preconditionFailure(
+                "a read that must wait or be rendered in the background cannot be sent to the client yet")
         }
     }
 
@@ -234,7 +241,7 @@ final class ReadHandler: LoopComponent {
         }
     }
 
-    /// Responds to the reads that waited for the history, once it is complete.
+    /// Responds to the reads that waited for the revision history to be complete.
     private func resumeHistoricalReads() {
         guard core.node.replica.keyspace.isHistoryComplete else { return }
         for (handle, plan, deadline) in historicalReads where transport.isWaiting(handle) {
@@ -243,7 +250,8 @@ final class ReadHandler: LoopComponent {
         historicalReads = []
     }
 
-    /// Renders a read on the read thread, from the current state, so that only its client waits for it.
+    /// Renders a read from the current state on the read thread, so that a large response delays no other
+    /// client.
     private func renderInBackground(
         _ plan: ReadPlan, on handle: RequestHandle, _ context: ResponseContext, until deadline: Instant,
         isFinal: Bool
@@ -276,8 +284,8 @@ final class ReadHandler: LoopComponent {
         deliver(result.response, to: result.plan, on: result.handle)
     }
 
-    /// A long poll has timed out without a change. "Not modified" is a read like any other, and has to be as
-    /// fresh as the client asked.
+    /// Handles a long poll that timed out without a change. The "not modified" response is itself a read, so
+    /// it must meet the consistency level that the client asked for.
     private func confirmUnchanged(_ plan: ReadPlan, _ waiter: Waiter) {
         var plan = plan
         plan.wait = nil
@@ -286,7 +294,7 @@ final class ReadHandler: LoopComponent {
             let token = core.pending.insert(.read(handle, plan, since: now))
             return core.step(.read(token: token, deadline: now + staleness.minTimeout))
         }
-        // A node that is shutting down does not wait for a read round.
+        // A node that is shutting down does not wait for a ReadIndex round.
         let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag
         if let outage = staleness.outage(maxLag: maxLag) { return longPolls.fail(waiter, outage) }
         attempt(plan, on: handle, consistency: .stale, since: now)

@@ -11,7 +11,7 @@ import TLS
 import WatchProtocol
 import Wire
 
-/// Plans each request, takes it through admission, authentication and rate limits, and passes it to its
+/// Routes each request, takes it through admission, authentication and rate limits, and passes it to its
 /// handler.
 final class RequestRouter: EnvironmentAccess {
     let environment: NodeEnvironment
@@ -105,7 +105,8 @@ final class RequestRouter: EnvironmentAccess {
             rejection.closes = true
             return responder.send(handle, rejection)
         }
-        // Checked before authentication, which also depends on the state.
+        // The out-of-service check comes before authentication, because authentication relies on the
+        // replicated state too.
         if serviceState.rejects(plan, on: handle) { return }
 
         if hasUsers || connectionInfo.certificate != nil, !core.node.replica.keyspace.access.isEnabled {
@@ -134,7 +135,7 @@ final class RequestRouter: EnvironmentAccess {
         if case .deferred(let route) = plan { return parseBody(of: request, route, on: handle) }
         guard acceptsClock(of: request, on: handle) else { return }
         switch plan {
-        case .deferred: preconditionFailure("the body is not parsed")
+        case .deferred: preconditionFailure("a request reached its handler before its body was parsed")
         case .response(var response):
             responder.api.complete(&response, context: core.responseContext())
             responder.send(handle, response)

@@ -10,7 +10,7 @@ enum PendingRequest {
     case write(RequestHandle, WritePlan)
     /// An import; its commands are committed one after the other.
     case importing(ImportState)
-    /// A read that waits for its read round.
+    /// A read that waits for its ReadIndex round.
     case read(RequestHandle, ReadPlan, since: Instant)
     /// A linearizable request about the node.
     indirect case local(RequestHandle, LocalPlan)
@@ -40,7 +40,7 @@ enum PendingRequest {
         var client: (handle: RequestHandle, plan: LocalPlan)?
     }
 
-    /// A class, so that the growing response is never copied.
+    /// The progress of an import. It is a class, so that the growing response is never copied.
     final class ImportState {
         let handle: RequestHandle
         var plan: ImportPlan
@@ -54,7 +54,7 @@ enum PendingRequest {
     }
 
     /// The waiting client, and whether its permissions are checked again before the request takes effect. A
-    /// command's are checked when it is applied.
+    /// write's permissions are checked when its command is applied.
     fileprivate var client: (handle: RequestHandle, isCheckedLater: Bool)? {
         switch self {
         case .write(let handle, _), .authorizing(let handle, _), .secret(let handle, _):
@@ -88,7 +88,7 @@ struct RequestTable {
 
     var hasPausedImports: Bool { !pausedImports.isEmpty }
 
-    /// Keeps an import until the next turn.
+    /// Pauses an import until the next event loop iteration.
     mutating func pause(_ importing: PendingRequest.ImportState) {
         let token = insert(.importing(importing))
         pausedImports.append(token)
@@ -100,8 +100,8 @@ struct RequestTable {
         return tokens.compactMap { if case .importing(let importing) = remove($0) { importing } else { nil } }
     }
 
-    /// Drops the requests of clients that have lost their permission. Returns the connections whose requests
-    /// stay, because they will be checked anyway.
+    /// Drops the requests of clients that have lost their permission. Returns the handles of the requests
+    /// that were kept because their permissions will be checked again later.
     mutating func cancel(on handles: Set<RequestHandle>) -> Set<RequestHandle> {
         var staying: Set<RequestHandle> = []
         byToken = byToken.filter { _, request in

@@ -99,7 +99,8 @@ final class WriteHandler: LoopComponent {
             idempotencyKey: plan.idempotencyKey, on: handle)
     }
 
-    /// Responds to a committed write. It can't be rejected, so a large response waits until there is memory.
+    /// Responds to a committed write. The write can no longer be rejected, so a large response waits until
+    /// there is enough memory.
     private func respond(
         to plan: WritePlan, _ outcome: Outcome, _ context: ResponseContext, on handle: RequestHandle
     ) {

@@ -26,7 +26,8 @@ struct CacheBudgetPlanner {
     ) -> CacheBudget? {
         guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
         let current = state.coordination.budget
-        // A member that this process has not heard from may be the reason for the current budget.
+        // A member whose memory limit this process has not received yet may be the one that determined the
+        // current budget, so assume that it has that limit.
         let assumed = current.isSet ? current.memoryLimit : .max
         let limit = peers.map { peerLimits[$0] ?? assumed }.reduce(ownLimit, min)
         let isChanged = limit != current.memoryLimit || isMemoryFull != current.isMemoryFull

@@ -16,7 +16,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     var isLogShort = false
     /// Set while the disk has too little free space.
     private(set) var shortage: ResourcePressure?
-    /// The free and required disk space, set while the node keeps running only on its preallocated space.
+    /// The free and required disk space, set only while the node depends on its preallocated space to keep
+    /// running.
     private(set) var reserveUse: (free: Int, needed: Int)?
     /// When to request the next checkpoint to free disk space, and the backoff after that.
     private var nextReclaim = Instant.zero
@@ -37,8 +38,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// The approximate size of the next checkpoint.
     private var checkpointBytes: Int { core.node.replica.keyspace.checkpointBytes }
 
-    /// There must always be space for the log's next segment and for a checkpoint, without which the log
-    /// could never be compacted.
+    /// Checks the free disk space. There must always be space for the log's next segment and for a
+    /// checkpoint, because the log can't be compacted without a checkpoint.
     func check() {
         let segment = WAL.Limits().segmentBytes
         guard var disk = FileSystemSpace(of: configuration.dataDirectory) else { return }

@@ -33,7 +33,8 @@ struct MemoryMetrics {
             "parley_memory_category_bytes", .gauge, help: "Estimated memory in use, by category.",
             labels: ["category"])
         budgets = metrics.family(
-            "parley_memory_budget_bytes", .gauge, help: "Memory that a bounded category may use.",
+            "parley_memory_budget_bytes", .gauge,
+            help: "Memory budget in bytes, for each category that has one.",
             labels: ["category"])
     }
 

@@ -13,18 +13,20 @@ struct MemoryBudget: Sendable, Equatable {
     var warning: Int { min(limit / 5 * 4, full / 10 * 9) }
     /// The usage at which writes that add data are rejected.
     var full: Int { limit - min(max(limit / 8, 40 << 20), limit / 4, 2 << 30) }
-    /// The usage at which writes that finish work are rejected too, if they add to the state.
+    /// The usage at which even writes that complete existing work are rejected, if they add to the state.
     var critical: Int { limit - (limit - full) / 3 }
 
-    /// The budget within which a follower loads a snapshot beside its state. It is well below the limit,
-    /// because the old state is freed only afterwards, and the log catches up at full speed meanwhile.
+    /// The budget within which a follower loads a snapshot while keeping its old state in memory. It is well
+    /// below the limit, because the old state is freed only afterwards, and log entries keep arriving at full
+    /// speed meanwhile.
     var forSecondState: MemoryBudget { MemoryBudget(limit: limit / 3 * 2) }
 
     /// Returns the bytes of writes to allow until the next check. Each write is in memory several times until
     /// it is replicated: as received, for the log, for the peers, and in the store.
     func writeAllowance(using used: Int) -> Int { max(0, full - used) / 4 }
 
-    /// Returns the corresponding allowance for writes that finish work.
+    /// Returns the bytes to allow until the next check for writes that complete existing work, which may use
+    /// memory up to ``critical``.
     func reserve(using used: Int) -> Int { max(0, critical - used) / 4 }
 
     /// Returns the limit on buffered response bytes: half of the memory that would be free without them.

@@ -8,8 +8,8 @@ import Replication
 import Store
 import WAL
 
-/// Checks memory and disk ten times a second while the node is active. It gives the replica its allowance for
-/// writes, and reports shortages to the peers.
+/// Checks memory and disk ten times a second while the node is active. It tells the replica how many bytes of
+/// writes it may accept, and reports shortages to the peers.
 final class ResourceLimitEnforcer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -91,7 +91,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.nextCheck = now + ResourceMonitor.checkInterval
         usage.expireReports(at: now)
         checkMemory()
-        // Otherwise stalled readers would block all large responses until the write timeout.
+        // Disconnect clients that have stopped reading. They would otherwise block all large responses until
+        // the write timeout.
         if !buffers.hasSpareMemory { transport.dropReaders(stalledFor: .seconds(2)) }
         diskSpace.check()
         usage.diskPressure = diskSpace.shortage
@@ -123,9 +124,10 @@ final class ResourceLimitEnforcer: LoopComponent {
         return core.pending.isEmpty && read(&core.node)
     }
 
-    /// The error for a write that was rejected for lack of space. If no resource pressure is known yet, the
-    /// writes since the leader's last check exceeded its allowance. All nodes hold the same state, so the
-    /// leader's memory usage is close to this node's; if that is low, the cause is the leader's disk.
+    /// The error for a write that was rejected for lack of memory or disk space. If no shortage is known yet,
+    /// recent writes exceeded the leader's write allowance. All nodes hold the same state, so the leader uses
+    /// about as much memory as this node. If this node has enough free memory, the cause must be the leader's
+    /// disk.
     var rejectionReason: (code: ProblemCode, detail: String?) {
         let hasMemory = usage.budget.writeAllowance(using: usage.used) > 64 << 20
         guard let shortage = usage.clusterPressure ?? usage.diskPressure ?? (hasMemory ? nil : memoryShortage)
@@ -175,7 +177,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, state)
         usage.peakState = max(usage.peakState, state)
         usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, usage.used - state)
-        // A state that was replaced by one of the same size shows only as increased overhead.
+        // If the state was replaced by one of the same size, the freed memory shows only as increased
+        // overhead.
         let isFreed =
             usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
             || usage.used - state - usage.minOverheadSinceTrim > usage.budget.limit / 8
@@ -189,17 +192,17 @@ final class ResourceLimitEnforcer: LoopComponent {
         buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
     }
 
-    /// A checkpoint keeps its state in memory until it is on disk. That costs too much if most of that state
-    /// was deleted, or if it is overwritten by writes that can't be rejected, as on a follower that is
-    /// catching up.
+    /// Whether the checkpoint in progress uses too much memory. A checkpoint keeps a copy of the state in
+    /// memory until it is on disk. That is too costly if most of the copied data has since been deleted, or
+    /// is being overwritten by writes that can't be rejected, as on a follower that is catching up.
     private func isCheckpointTooCostly(state: Int) -> Bool {
         guard let frozen = usage.frozenState, frozen > 16 << 20 else { return false }
         let hasGrown = usage.used - usage.usedAtFreeze > (usage.budget.limit - usage.budget.full) / 4
         return state < frozen / 2 || usage.used >= usage.budget.critical && hasGrown
     }
 
-    /// Compacts the older half of the history to avoid rejecting writes. Each further call halves what is
-    /// left.
+    /// Compacts the older half of the revision history, to free memory before writes have to be rejected.
+    /// Each further call halves what is left.
     private func compactHistory() {
         let keyspace = core.node.replica.keyspace
         // The member that is low on memory may have a far smaller limit than this one.

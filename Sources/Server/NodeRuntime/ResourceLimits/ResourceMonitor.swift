@@ -60,10 +60,11 @@ struct ResourceMonitor {
         if !peerReports.isEmpty { peerReports = peerReports.filter { $0.value.until > now } }
     }
 
-    /// Returns the bytes of writes that this node has memory for until the next check.
+    /// Returns how many bytes of writes this node has memory for until the next check.
     ///
-    /// Deleting scattered keys leaves holes that the kernel does not get back but that new writes fill. So a
-    /// state that has shrunk may grow again, as long as the memory in use rises only a little.
+    /// Deleting scattered keys leaves free gaps in the heap, which are not returned to the kernel but which
+    /// new writes reuse. A state that has shrunk may therefore grow again, as long as the memory in use rises
+    /// only a little.
     func localAllowance(state: Int) -> Int {
         let holes = frozenState == nil ? max(0, peakState - state) : 0
         return budget.writeAllowance(using: used - min(holes, (budget.critical - budget.full) / 2))
@@ -77,8 +78,8 @@ struct ResourceMonitor {
         return max(MemoryBudget(limit: smallestLimit).critical - state, smallestLimit / 16) / 2
     }
 
-    /// The bytes of writes that finish work for which this node, and every peer under memory pressure, still
-    /// has memory.
+    /// The bytes still available for writes that complete existing work: the minimum over this node and every
+    /// peer that is under memory pressure.
     var memoryReserve: Int {
         peerReports.values.map(\.shortage).filter {
             $0.kind == .memory && $0.threshold > 0 && $0.current >= 0
@@ -89,8 +90,9 @@ struct ResourceMonitor {
 
     /// Returns the reason, if any, why the whole cluster should reject writes that add data.
     ///
-    /// Every node's memory counts, because all hold the same state, and a node that is killed would restart
-    /// with a store too large for it. For disks a majority is enough. Followers adopt the leader's decision.
+    /// Low memory on any one node is a reason, because all nodes hold the same state, and a node that runs
+    /// out of memory could not load that state again. Disk space is sufficient as long as a majority has
+    /// enough. Followers adopt the leader's decision.
     func findClusterPressure(leader: NodeID?, localID: NodeID, members: Int) -> ResourcePressure? {
         if let memoryPressure { return memoryPressure }
         if let leader, leader != localID { return peerReports[leader]?.shortage }

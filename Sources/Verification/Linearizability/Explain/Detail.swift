@@ -1,5 +1,5 @@
-/// The parts of responses that are checked while shrinking a counterexample. Less detail is faster to check,
-/// and a violation found with less detail is also a violation with full detail.
+/// The parts of each response that are checked while shrinking a counterexample. Checking fewer parts is
+/// faster, and any violation found that way is also a violation of the full responses.
 enum Detail {
     /// Values only.
     case values
@@ -9,7 +9,8 @@ enum Detail {
 }
 
 extension HistoryOperation {
-    /// Returns the operation reduced to `detail`, or nil if no constraint remains.
+    /// Returns the operation with only the response fields that `detail` covers, or nil if nothing is left to
+    /// check.
     func weakened(to detail: Detail) -> HistoryOperation? {
         if detail == .all { return self }
         var weaker = self

@@ -44,7 +44,7 @@ struct HistoryShrinker {
     private(set) var isReduced = false
     /// Whether no further operation can be discarded.
     private(set) var isMinimal = false
-    /// Whether the full history can be checked within the budget.
+    /// Whether the full history can be checked within the shrinking budget.
     private var fitsBudget = false
     /// Whether a check in the current round was undecided.
     private var hasUndecidedCheck = false
@@ -74,7 +74,8 @@ struct HistoryShrinker {
         }
         fitsBudget = true
         cutEnd()
-        // The history is valid without the last operation to return, so every counterexample includes it.
+        // The history is valid without the operation that returned last, so every counterexample includes
+        // that operation.
         return completedIndices().max { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
@@ -87,7 +88,8 @@ struct HistoryShrinker {
     ) {
         self.isWrong = isWrong
         if !grow(from: first) {
-            // Growing failed, so shrink the full history, which is the most expensive option.
+            // Building a counterexample up from one operation failed. Fall back to shrinking the full
+            // history, which is slower.
             guard fitsBudget, isLast else { return }
             cutStart()
         }
@@ -103,7 +105,8 @@ struct HistoryShrinker {
         }
     }
 
-    /// Discards further operations at full detail, after a run with less detail.
+    /// Tries to discard more operations, now checking all response fields, after a pass that checked only
+    /// some fields.
     mutating func finish(isWrong: @escaping ([HistoryOperation]) -> Bool?) {
         self.isWrong = isWrong
         guard isMinimal else { return }
@@ -111,8 +114,9 @@ struct HistoryShrinker {
         isMinimal = !budget.isExhausted && !hasUndecidedCheck
     }
 
-    /// Finds a small failing set. It takes the shortest failing prefix of the most relevant operations, whose
-    /// last element must be necessary, and repeats with the rest of that prefix.
+    /// Finds a small set of operations that fails the check. Sorts the operations by relevance and finds the
+    /// shortest failing prefix. The last operation of that prefix is necessary, so it is kept, and the search
+    /// repeats on the rest of the prefix.
     private mutating func grow(from culprit: Int) -> Bool {
         var others = relevant(to: culprit)
         var core = [culprit]
@@ -144,7 +148,8 @@ struct HistoryShrinker {
         isWrong(candidate(keeping: core + more)) == true
     }
 
-    /// Returns the other kept operations: those that share a value first, then by distance in time.
+    /// Returns the kept operations other than `culprit`. Operations that share a value with `culprit` come
+    /// first, then the ones closest to it in time.
     private func relevant(to culprit: Int) -> [Int] {
         let values = Set(operations[culprit].values)
         func rank(_ index: Int) -> (Int, UInt64, Int) {
@@ -207,7 +212,8 @@ struct HistoryShrinker {
         operations.indices.filter { isKept[$0] && operations[$0].hasResponse }
     }
 
-    /// Returns the keep flags with `chunk` discarded, if the history still fails.
+    /// Tries to discard the operations in `chunk`. Returns the updated `isKept` flags if the history still
+    /// fails the check, otherwise nil.
     private mutating func attempt(without chunk: ArraySlice<Int>) -> [Bool]? {
         var smaller = isKept
         for index in chunk { smaller[index] = false }
@@ -223,7 +229,8 @@ struct HistoryShrinker {
         for (index, operation) in operations.enumerated() where isKept[index] && operation.hasResponse {
             end = max(end, operation.returned ?? .max)
         }
-        // An operation invoked after all kept operations returned cannot explain any of them.
+        // An operation that was invoked after all kept operations had returned cannot have affected their
+        // responses.
         return operations.enumerated().compactMap { index, operation in
             if isKept[index], operation.hasResponse { return operation }
             guard operation.isIndeterminateWrite || operation.hasChanged, operation.invoked <= end else {

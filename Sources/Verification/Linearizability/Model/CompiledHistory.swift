@@ -1,12 +1,12 @@
 import Primitives
 
-/// A history split by key, with values interned as codes.
+/// A history whose operations are split by key and whose values are replaced by integer codes.
 struct CompiledHistory {
     let history: History
     /// All keys that any operation names, in ascending order.
     let keys: [[UInt8]]
     let values: ValueTable
-    /// Indexed by key.
+    /// The metadata to track for each key, indexed like `keys`.
     let traits: [KeyTraits]
     /// Each operation's request and result per key, sorted by key. Empty for operations that impose no
     /// constraint: reads without a response and writes reported as not applied. A transaction with an unknown
@@ -63,7 +63,8 @@ struct CompiledHistory {
     }
 }
 
-/// Collects the information about all operations that is needed before any can be split by key.
+/// Compiles a history in two passes: it first scans all operations for keys and values, then splits each
+/// operation by key.
 struct Compiler {
     let history: History
     let keys: [[UInt8]]
@@ -270,7 +271,7 @@ struct Compiler {
 
     func deleteRange(_ selection: KeySelection, _ count: Int) -> [KeyPart] {
         let keys = select(selection)
-        // The count constrains individual keys only if no keys are excluded.
+        // The number of deleted keys says something about each key only if the check covers all keys.
         let didExist = isWhole && count == keys.count ? true : nil
         let result: KeyPart.Result = count == 0 ? .absent : .done(KeyObservation(), existed: didExist)
         return keys.map { KeyPart(key: $0, action: .delete(nil, mustExist: false), result: result) }
@@ -345,7 +346,7 @@ extension KeyRejection {
         case .notFound: self = .notFound
         case .notAnInteger, .step(_, .notAnInteger): self = .notAnInteger
         case .overflow, .step(_, .overflow): self = .overflow
-        // Only transactions get this rejection, and they are split elsewhere.
+        // Only transactions are rejected with `conditions`, and separate code splits transactions by key.
         case .conditions: self = .condition(current: nil, isReported: false)
         }
     }

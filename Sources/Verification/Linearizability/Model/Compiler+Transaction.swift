@@ -1,6 +1,6 @@
-// Compiles transactions in two forms: whole, for the conclusive replay of all keys, and per key, for the
-// searches that run first. The per-key form may miss violations but never reports a false one, because
-// conditions on other keys may go either way.
+// Compiles each transaction in two forms. The whole form is for the final replay of all keys together. The
+// per-key form is for the searches that run first. It assumes that conditions on other keys may be true or
+// false, so it may miss a violation but never reports a false one.
 
 extension Compiler {
     /// Compiles a whole transaction with its reported results.
@@ -240,7 +240,8 @@ private struct KeyEffects {
     var priorStates: [Int: PriorState] = [:]
     var writes: [Int: KeyPart] = [:]
 
-    /// A key that the transaction has already written reveals nothing about its prior state.
+    /// Records that `key` was absent before the transaction. Does nothing if an earlier step wrote the key,
+    /// because the observation then says nothing about the prior state.
     mutating func recordAbsent(_ key: Int) {
         if writes[key] == nil { priorStates[key, default: PriorState()].isAbsent = true }
     }

@@ -7,7 +7,7 @@ struct ExactKey: Hashable {
     var created: UInt64 = 0
     var version: UInt64 = 0
 
-    /// The revision of a write that no operation reports or refers to.
+    /// A placeholder for the revision of a write, used when no operation reports or refers to that revision.
     static let unnamed = UInt64.max
 
     /// Returns whether this state is consistent with an observation.
@@ -47,7 +47,8 @@ struct ExactStep {
         }
     }
 
-    /// A write with an unknown outcome takes effect if it can, and otherwise changes nothing.
+    /// Applies a write with an unknown outcome. The write takes effect if the key's state allows it, and
+    /// otherwise changes nothing.
     private func attempt(_ action: KeyPart.Action, _ state: inout ExactKey?) -> Bool {
         switch action {
         case .put(let value, let condition):
@@ -70,8 +71,8 @@ struct ExactStep {
             value: value, revision: traits.tracksRevisions ? revision : 0,
             created: traits.tracksCreation ? state?.created ?? revision : 0,
             version: traits.tracksVersions ? (state?.version ?? 0) + 1 : 0)
-        // The reported revision determined the step's position, so it needs no check. An increment reports
-        // its sum.
+        // The reported revision needs no check, because the step was placed at that revision. Check the other
+        // fields, including the sum that an increment reports.
         guard seen.value == nil || seen.value == value, seen.created == nil || seen.created == next.created,
             seen.version == nil || seen.version == next.version
         else { return nil }

@@ -1,4 +1,4 @@
-// Transactions as executed by the replay of all keys.
+// The representation of transactions that `JointReplay` executes.
 
 /// A transaction over key indices, with its reported results.
 struct ExactTransaction {
@@ -62,7 +62,7 @@ struct TransactionRun {
         self.revision = revision
     }
 
-    /// The selected steps with their index paths.
+    /// The steps of the branches that the conditions selected, each with its index path in the transaction.
     private struct SelectedSteps {
         var steps: [(place: [Int], step: ExactTransaction.Step)] = []
     }

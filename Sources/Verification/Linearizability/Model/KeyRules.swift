@@ -1,4 +1,4 @@
-/// The metadata of a key that appears anywhere in the history. Other metadata need not be tracked.
+/// Which metadata fields of a key appear anywhere in the history. The model need not track the other fields.
 struct KeyTraits {
     var tracksRevisions = false
     var tracksCreation = false
@@ -8,9 +8,10 @@ struct KeyTraits {
 /// The context shared by all steps of a model.
 final class KeyRules: Sendable {
     let values: ValueTable
-    /// Indexed by key.
+    /// The metadata to track for each key, by key index.
     let traits: [KeyTraits]
-    /// Whether a known write owns this revision of the key, so that no pending revision can resolve to it.
+    /// Returns whether a completed write reported this revision for the key. If so, the revision cannot
+    /// belong to a write whose revision is still unknown.
     let isOwned: @Sendable (_ key: Int, _ revision: UInt64) -> Bool
 
     init(

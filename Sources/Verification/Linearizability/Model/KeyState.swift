@@ -6,17 +6,17 @@ enum RevisionTag: Hashable {
     case untracked
     /// A known revision.
     case exact(UInt64)
-    /// The revision of a write that has not been reported yet. It is at least `from`.
+    /// The revision is not known yet, because no response has reported it. It is at least `from`.
     case pending(by: Int32, from: UInt64)
 }
 
 /// The state of one key.
 struct KeyState: Hashable {
-    /// Nil if the key is absent, in which case the other fields are meaningless.
+    /// The key's value, or nil if the key is absent, in which case the other fields are meaningless.
     var value: Value?
     var revision = RevisionTag.untracked
     var created = RevisionTag.untracked
-    /// Stays 0 if no operation reports versions of this key.
+    /// The key's version. Stays 0 if no operation reports versions of this key.
     var version: UInt64 = 0
 
     static let absent = KeyState()
@@ -69,7 +69,8 @@ enum KeyCondition: Hashable {
 
 /// The reason that a write of one key was rejected.
 enum KeyRejection: Equatable {
-    /// `isReported` is whether the response included `current`. A nil `current` then means an absent key.
+    /// A precondition failed. `isReported` is whether the response included the key's current revision; if it
+    /// did, a nil `current` means that the key was absent.
     case condition(current: UInt64?, isReported: Bool)
     case notFound
     case notAnInteger
@@ -77,7 +78,7 @@ enum KeyRejection: Equatable {
 }
 
 extension KeyState {
-    /// Resolves the pending revision of `writer` to a reported revision.
+    /// Replaces the still unknown revision of the write `writer` with the revision that a response reported.
     mutating func resolve(_ writer: Int32, _ reported: UInt64) {
         if case .pending(writer, _) = revision { revision = .exact(reported) }
         if case .pending(writer, _) = created { created = .exact(reported) }

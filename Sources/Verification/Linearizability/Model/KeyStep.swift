@@ -1,6 +1,6 @@
 /// Applies an operation to one key and checks that its reported result is possible.
 struct KeyStep {
-    /// The resolution of a writer's pending revision.
+    /// A write whose revision was unknown, and the revision that a later response revealed.
     struct Resolution {
         var writer: Int32
         var revision: UInt64
@@ -8,13 +8,14 @@ struct KeyStep {
 
     let rules: KeyRules
     let key: Int
-    /// Identifies the writing operation, and thus the revision that it leaves pending.
+    /// Identifies the operation being applied. If it writes without reporting a revision, the key's pending
+    /// revision is tagged with this id.
     let writer: Int32
     /// The lowest revision that the step can have, if it does not report one.
     let slot: UInt64
     /// The highest revision that the step can see.
     let horizon: UInt64
-    /// The revisions that this step resolved, to be propagated to the other keys.
+    /// The previously unknown revisions that this step revealed. The caller applies them to the other keys.
     private(set) var resolutions: [Resolution] = []
 
     init(rules: KeyRules, key: Int, writer: Int32, slot: UInt64, horizon: UInt64) {
@@ -52,7 +53,8 @@ struct KeyStep {
         }
     }
 
-    /// A write with an unknown outcome takes effect if it can, and otherwise changes nothing.
+    /// Applies a write with an unknown outcome. The write takes effect if the key's state allows it, and
+    /// otherwise changes nothing.
     private mutating func attempt(_ action: KeyPart.Action, _ state: inout KeyState) {
         switch action {
         case .put(let value, let condition):
@@ -103,7 +105,8 @@ struct KeyStep {
         return true
     }
 
-    /// Compares a revision in the state with a reported one. A pending revision resolves to the reported one.
+    /// Compares a revision in the key's state with a reported revision. If the revision in the state is still
+    /// unknown, it is set to the reported one.
     private mutating func observe(_ reported: UInt64, _ tag: RevisionTag, _ state: inout KeyState) -> Bool {
         switch tag {
         case .untracked: return true
@@ -123,7 +126,8 @@ struct KeyStep {
 
     // MARK: Conditions
 
-    /// Returns whether a condition holds. A pending revision resolves to the one that the condition names.
+    /// Returns whether a condition holds. If the key's revision is still unknown, it is set to the revision
+    /// in the condition.
     private mutating func satisfy(_ condition: KeyCondition?, _ state: inout KeyState) -> Bool {
         switch condition {
         case nil: return true
@@ -134,8 +138,8 @@ struct KeyStep {
         }
     }
 
-    /// Returns whether a condition could have failed. A pending revision is assumed to differ from the
-    /// condition's.
+    /// Returns whether a condition could have failed. If the key's revision is still unknown, it is assumed
+    /// to differ from the revision in the condition.
     private func mayFail(_ condition: KeyCondition, _ state: KeyState) -> Bool {
         switch condition {
         case .absent: return state.value != nil

@@ -1,6 +1,8 @@
-/// Tracks which revisions are claimed by responses and which are free for writes with unknown outcomes.
+/// Tracks which revisions completed writes reported creating ("claimed"), and which are left for writes with
+/// unknown outcomes ("free").
 struct RevisionSlots: Sendable {
-    /// Disjoint runs of claimed revisions, in ascending order.
+    /// The first (`starts`) and last (`ends`) revision of each run of consecutive revisions that writes
+    /// reported creating, in ascending order.
     private let starts: [UInt64]
     private let ends: [UInt64]
 

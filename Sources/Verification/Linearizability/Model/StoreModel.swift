@@ -11,7 +11,7 @@ protocol SearchModel {
     func optional(_ index: Int, _ state: State) -> State?
     /// Returns whether a completed operation is read-only wherever it is linearized.
     func isObserver(_ index: Int) -> Bool
-    /// Returns the state's token for pruning; see ``ValueTokens``.
+    /// Returns the integer that identifies the state's value for pruning the search; see ``ValueTokens``.
     func token(of state: State) -> Int
 }
 
@@ -29,13 +29,14 @@ struct ModelOperation {
 
     var parts: [KeyPart]
     var position = Position.unreported
-    /// The store's revision before the invocation. A write that reports no revision has a higher one.
+    /// The revision that the store had reached before the operation was invoked. If the operation is a write
+    /// that reports no revision, its revision is higher than this.
     var floor: UInt64 = 0
     /// For a range delete, the number of deleted keys, if reported.
     var total: Int?
 
-    /// Whether the operation changed nothing. A write that happens to leave the state unchanged does not
-    /// count, because it would change a different state.
+    /// Whether the operation is read-only. A write that happens to leave the current state unchanged is not
+    /// read-only, because at another point in the order it could change the state.
     var isObserver: Bool {
         parts.allSatisfy { part in
             switch part.result {
@@ -61,10 +62,12 @@ struct ModelOperation {
     }
 }
 
-/// An observed revision that no response claims, so some optional operation must have created it.
+/// A revision that a response observed but that no write reported creating. A write with an unknown outcome
+/// must have created it.
 ///
-/// Without this, the search would notice the missing write only on reaching the observer, and would then
-/// backtrack through all earlier operations to place it.
+/// Tracking these revisions lets the search place that write in time. Otherwise the search would notice the
+/// missing write only at the operation that observed the revision, and would backtrack through all earlier
+/// operations.
 struct Witness {
     var revision: UInt64
     var key: Int
@@ -91,9 +94,10 @@ struct ModelCore {
     let rules: KeyRules
     /// The revisions that are free for writes with unknown outcomes, or nil if revision order is ignored.
     let slots: RevisionSlots?
-    /// Indexed by required operation.
+    /// For each completed operation, whether it is read-only.
     let isObserver: [Bool]
-    /// Sorted by revision. Empty if revision order is ignored.
+    /// The observed revisions that no write reported creating, in ascending order. Empty if revision order is
+    /// ignored.
     private let witnesses: [Witness]
 
     init(
@@ -129,7 +133,7 @@ struct ModelCore {
         return true
     }
 
-    /// Returns the highest revision that must be complete before the operation.
+    /// Returns the highest revision that the store must have reached before `operation` is applied.
     func last(before operation: ModelOperation) -> UInt64 {
         switch operation.position {
         case .unreported: 0
@@ -138,8 +142,8 @@ struct ModelCore {
         }
     }
 
-    /// Returns a required operation's position once the store has reached `clock`, or nil if it had to come
-    /// earlier.
+    /// Returns the position of a completed operation in revision order, given that the store is at revision
+    /// `clock`. Returns nil if the operation had to come earlier.
     func position(
         _ operation: ModelOperation, after clock: UInt64
     ) -> (clock: UInt64, slot: UInt64, horizon: UInt64)? {
@@ -154,7 +158,8 @@ struct ModelCore {
         }
     }
 
-    /// The lowest revision of an optional operation.
+    /// Returns the lowest revision that a write with an unknown outcome could create, given that the store is
+    /// at revision `clock`.
     func slot(_ operation: ModelOperation, after clock: UInt64) -> UInt64 {
         slots?.free(above: max(clock, operation.floor)) ?? 0
     }

@@ -7,10 +7,11 @@ struct ValueTokens {
     /// The token of an untracked value.
     static let none = -1
 
-    /// For each required operation, the token that it requires and the token that it produces.
+    /// For each completed operation, the id of the value that the key must have before it (`needs`) and of
+    /// the value that it writes (`produces`).
     private(set) var needs: [Int]
     private(set) var produces: [Int]
-    /// For each optional operation, the token that it produces.
+    /// For each operation with an unknown outcome, the id of the value that it would write.
     private(set) var mayProduce: [Int]
     private(set) var count = 1
 
@@ -21,7 +22,8 @@ struct ValueTokens {
         needs = []
         produces = []
         mayProduce = []
-        // An increment with an unknown outcome can produce any number, so numbers are then untracked.
+        // An increment with an unknown outcome can produce any number, so numeric values are not tracked if
+        // the history has such an increment.
         let isOpen = optional.contains { if case .increment = $0.action { true } else { false } }
         for part in required { needs.append(code(ValueTokens.requiredContent(part), isOpen)) }
         for part in required { produces.append(token(of: ValueTokens.producedContent(part))) }

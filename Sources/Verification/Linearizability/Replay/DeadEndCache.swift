@@ -27,14 +27,15 @@ extension ExactKey {
     }
 }
 
-/// The search states that are dead ends, each with the number of optional writes used per class. Reaching the
-/// same state with at least as many of each class used is also a dead end.
+/// The search states that are known dead ends. Writes with unknown outcomes are grouped into classes of
+/// identical writes, and each dead end records how many writes of each class were used. Reaching the same
+/// state with at least as many used in every class is also a dead end.
 ///
-/// All classes count, even those unrelated to the keys that caused the failure: one of their writes could
-/// fill a required revision and so save other writes for later.
+/// Every class counts, even one unrelated to the keys that caused the failure. One of its writes could
+/// account for a revision, leaving another write available for later.
 struct DeadEndCache {
     private struct Entry {
-        /// The classes with at least one write used.
+        /// The classes of identical writes from which at least one write was used.
         var classes: [Int32]
         var used: [UInt16]
     }

@@ -1,7 +1,7 @@
 import Primitives
 
-/// The input to the replay of all keys: operations with a known position in revision order, operations
-/// without one, and optional operations.
+/// The input to `JointReplay`: completed operations with a known position in revision order, completed
+/// operations without one, and writes with unknown outcomes.
 struct JointProblem {
     /// An operation's position in revision order.
     enum Position {
@@ -27,7 +27,8 @@ struct JointProblem {
         var isWrite: Bool
         /// For a range delete, the number of deleted keys.
         var total: Int?
-        /// A transaction is applied as a whole; its parts only record observations.
+        /// The whole transaction, if the operation is one. It is applied in place of `parts`, which then only
+        /// record what it observed.
         var transaction: ExactTransaction?
     }
 
@@ -58,16 +59,18 @@ struct JointProblem {
     private(set) var floating: [Int] = []
     /// Indices of all required operations, sorted by end time.
     private(set) var byEnd: [Int] = []
-    /// Writes with unknown outcomes, in equivalence classes. Members of a class differ only in start time and
-    /// are sorted by it.
+    /// Writes with unknown outcomes, grouped into classes. The writes in a class differ only in start time,
+    /// and are sorted by start time.
     private(set) var classes: [[OptionalWrite]] = []
     /// The revisions that responses claim to have created.
     let slots: RevisionSlots
-    /// Sorted by revision.
+    /// The key states that responses reported, sorted by revision.
     private(set) var observations: [Observation] = []
-    /// Observed revisions that no response claims, in ascending order. Some operation must have created each.
+    /// The revisions that were observed but that no write reported creating, in ascending order. Some write
+    /// must have created each of them.
     private(set) var unclaimedObserved: [UInt64] = []
-    /// Unclaimed revisions that are mentioned anywhere, in ascending order.
+    /// The revisions that a request or response mentions but that no write reported creating, in ascending
+    /// order.
     private(set) var named: [UInt64] = []
     /// Whether every revision was created by an operation in the history.
     var isDense: Bool
@@ -151,7 +154,8 @@ struct JointProblem {
 
     private mutating func classify(_ open: [OptionalWrite]) {
         var indices: [[KeyPart.Key]: Int] = [:]
-        // Operations are in invocation order, so each class is too.
+        // The operations are in invocation order, so each class of identical writes ends up sorted by start
+        // time.
         for option in open {
             if option.transaction != nil {
                 classes.append([option])
@@ -167,7 +171,7 @@ struct JointProblem {
         }
     }
 
-    /// Collects the observed revisions and determines which are unclaimed.
+    /// Collects the observed revisions, and finds the ones that no write reported creating.
     private mutating func collect() {
         var named: Set<UInt64> = []
         for operation in required { for part in operation.parts { collect(part, &named) } }
@@ -186,7 +190,8 @@ struct JointProblem {
     private mutating func collect(_ operation: HistoryOperation, _ named: inout Set<UInt64>) {
         guard case .transaction(let transaction, _) = operation.action else { return }
         named.formUnion(operation.reportedRevisions.map(\.rawValue))
-        // A creation revision may appear only in a failed condition. Including other numbers is harmless.
+        // A key's creation revision may appear only as the number found by a failed condition. Such a number
+        // may also be a version or a count, but including those is harmless.
         if case .ok(let response, _) = operation.outcome {
             named.formUnion(response.failed.compactMap(\.found))
         }
@@ -194,8 +199,8 @@ struct JointProblem {
         where property != .version {
             named.insert(number)
             if relation.isEquality { continue }
-            // The lowest free revision represents those below the number, and the first free one after it
-            // those above.
+            // The condition compares a revision with `number`, so the search must try a revision on each
+            // side. It already tries the lowest free revision; add the first free revision above `number`.
             ordersRevisions = true
             named.insert(slots.free(above: number))
         }

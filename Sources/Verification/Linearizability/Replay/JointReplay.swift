@@ -13,7 +13,8 @@
 
 import Primitives
 
-/// The replay of all keys described above.
+/// Replays the operations on all keys together, searching for an order that explains every response and
+/// revision.
 struct JointReplay {
     enum Result: Equatable {
         /// A valid order exists.
@@ -29,7 +30,8 @@ struct JointReplay {
     private enum Choice {
         /// A required operation, at this revision if it changes anything.
         case required(Int, at: UInt64)
-        /// The next write of an equivalence class, at this revision.
+        /// Applies the next unused write from a class of identical writes with unknown outcomes, at this
+        /// revision.
         case optional(Int, at: UInt64)
 
         /// Whether a different order of choices could reach the same search state.
@@ -38,8 +40,8 @@ struct JointReplay {
 
     /// The next choice to try.
     private struct Cursor {
-        /// 0: the next operation with a known position; 1: writes without one; 2: writes with unknown
-        /// outcomes.
+        /// The kind of choice being tried. 0: the next operation with a known revision; 1: completed writes
+        /// that reported no revision; 2: writes with unknown outcomes.
         var stage = 0
         var index = 0
         var slot = 0
@@ -47,7 +49,7 @@ struct JointReplay {
 
     private struct Frame {
         var choice: Choice
-        /// Nil if there was no alternative.
+        /// Where to resume after backtracking, or nil if this choice had no alternative.
         var cursor: Cursor?
         var trail: Int
         var clock: UInt64
@@ -72,7 +74,8 @@ struct JointReplay {
     private var isDone: [Bool]
     private var remaining: Int
     private var nextPinned = 0
-    /// All operations before these indices are done, in `byEnd` and `floating` respectively.
+    /// `ended` and `floatBase` are indices into `byEnd` and `floating`. All operations before them have been
+    /// applied.
     private var ended = 0
     private var floatBase = 0
     private var usedOfClass: [UInt16]
@@ -113,7 +116,8 @@ struct JointReplay {
     /// The earliest return time of a remaining required operation. Operations invoked later must wait.
     private var horizon: Int64 { problem.required[problem.byEnd[ended]].end }
 
-    /// Applies an eligible operation that rules out no other choice.
+    /// Applies an operation that can run now and that rules out no other choice, so it never needs
+    /// backtracking.
     private mutating func applyForcedStep() -> Bool {
         let horizon = horizon
         if nextPinned < problem.pinned.count {
@@ -178,8 +182,8 @@ struct JointReplay {
             && problem.unclaimedObserved[currentFingerprint] <= upper
     }
 
-    /// Returns the revisions available to a write without a reported revision, before the next operation with
-    /// a known position.
+    /// Returns the revisions that a write could have created if it reported none, up to the next operation
+    /// whose revision is known.
     private func freeRevisions() -> [UInt64] {
         var limit = UInt64.max
         if nextPinned < problem.pinned.count {
@@ -248,8 +252,8 @@ struct JointReplay {
 
     // MARK: Steps
 
-    /// Applies a choice unless it leads to a known dead end. Forced choices have no cursor and skip the
-    /// check.
+    /// Applies a choice unless it leads to a known dead end. A choice without alternatives has no cursor and
+    /// skips the dead-end check.
     private mutating func enter(_ choice: Choice, cursor: Cursor?) -> Bool {
         guard push(choice, cursor: cursor) else { return false }
         guard let cursor, choice.isBranch, memo.contains(currentFingerprint, used: usedOfClass) else {
@@ -260,7 +264,8 @@ struct JointReplay {
         return false
     }
 
-    /// The fingerprint of the search state, excluding the optional writes used.
+    /// The fingerprint of the search state. It does not cover which writes with unknown outcomes have been
+    /// used.
     private var currentFingerprint: StateFingerprint {
         var currentFingerprint = fingerprint
         currentFingerprint.toggle(clock, kind: 0)
@@ -313,7 +318,8 @@ struct JointReplay {
         case .optional(let group, let revision):
             let before = trail.count
             let option = problem.classes[group][Int(usedOfClass[group])]
-            // A write that changes nothing is pointless, unless its revision is needed.
+            // Skip a write that changes no key's state, unless every revision must be accounted for by some
+            // write.
             guard applyOperation(option.parts, option.transaction, at: revision) == true,
                 problem.isDense || trail.count > before
             else { return false }
@@ -413,7 +419,7 @@ struct JointReplay {
         return false
     }
 
-    /// Records the blocking operation at the deepest point reached.
+    /// Records which operation could not be applied at the deepest point that the search has reached.
     private mutating func recordDeadEnd() {
         let count = problem.required.count - remaining
         guard count > furthest else { return }

@@ -2,11 +2,13 @@ import Primitives
 
 /// Finds a revision that no operation could have created, in a history that includes all writers.
 ///
-/// Each unclaimed revision must belong to a write with an unknown outcome, and each such write creates at
-/// most one, so this is bipartite matching. A write could have created a revision if it is higher than all
-/// revisions reported before the write's invocation and the key was not observed unchanged at that revision.
+/// A revision that no write reported must belong to a write with an unknown outcome. Each such write creates
+/// at most one revision, so this is a bipartite matching problem. A write could have created a revision if
+/// the revision is higher than all revisions reported before the write was invoked, and the write's key was
+/// not observed unchanged at that revision.
 struct RevisionGaps {
-    /// The first unclaimed revision, or nil if there is none up to the highest reported one.
+    /// The first revision that no write reported creating, or nil if there is none up to the highest reported
+    /// revision.
     let first: UInt64?
 
     private let history: History
@@ -49,7 +51,8 @@ struct RevisionGaps {
         let indeterminateWrites = history.operations.indices.filter {
             history.operations[$0].isIndeterminateWrite
         }
-        // One more gap than there are writes is enough to prove a violation.
+        // Each write with an unknown outcome explains at most one missing revision, so collect at most one
+        // more missing revision than there are such writes.
         let gaps = slots.free(
             above: history.startRevision.rawValue, through: last.revision,
             limit: indeterminateWrites.count + 1)
@@ -94,7 +97,11 @@ struct RevisionGaps {
         let reason =
             "no operation could have created revision \(revision)"
             + (open
-                ? ", and the writes with unknown outcomes cannot account for all unclaimed revisions" : "")
+                ? """
+                , and the writes with unknown outcomes cannot account for all revisions that no response \
+                reported creating
+                """
+                : "")
             + (labelled.isEmpty ? "" : "; reported as not applied: \(labelled.joined(separator: ", "))")
         return Finding(kind: .gap, proof: Array(Set(proof)).sorted(), reason: reason)
     }
@@ -115,7 +122,8 @@ private struct Matching {
         partner = [Int?](repeating: nil, count: right)
     }
 
-    /// The first left vertex that cannot be matched together with those before; nil if all can.
+    /// Returns the first left vertex that cannot be matched together with all earlier left vertices, or nil
+    /// if every left vertex is matched.
     mutating func unmatched() -> Int? {
         for vertex in 0..<left where !augment(from: vertex) { return vertex }
         return nil

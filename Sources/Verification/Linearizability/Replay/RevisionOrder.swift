@@ -10,11 +10,11 @@ struct RevisionOrder {
     }
 
     private let history: History
-    /// Sorted by revision.
+    /// The writes that reported their revision, sorted by revision.
     let writes: [Write]
     /// For each operation, the highest revision reported before it was invoked.
     let floors: [UInt64]
-    /// For each operation, the index of the operation that reported its floor.
+    /// For each operation, the index of the operation that reported its revision in `floors`.
     private let floorSources: [Int?]
     /// For each operation, the lowest revision of any write invoked after it returned.
     private let ceilings: [UInt64]
@@ -31,7 +31,8 @@ struct RevisionOrder {
         writes.sort { ($0.revision, $0.operation) < ($1.revision, $1.operation) }
         self.writes = writes
 
-        // Operations are in invocation order. Two that share an instant are concurrent.
+        // The operations are in invocation order. An operation that returns at the same instant as another is
+        // invoked counts as concurrent with it.
         let returned = operations.indices.filter { operations[$0].hasResponse }.sorted { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
@@ -138,8 +139,8 @@ struct RevisionOrder {
             return Finding(
                 kind: .malformedAnswer, culprit: operation.id, proof: [operation.id],
                 reason:
-                    "operation \(operation.id) reports revision \(reported) although it claims to reflect "
-                    + "only revision \(seen)")
+                    "operation \(operation.id) reports revision \(reported), but its response says "
+                    + "that the store was only at revision \(seen)")
         }
         return nil
     }

@@ -12,7 +12,7 @@ struct RevisionReplay {
     private let history: History
     private let budget: Int
     private let only: Set<[UInt8]>?
-    /// Revisions claimed by operations outside this history.
+    /// The revisions that were created by operations outside this history.
     private let taken: [UInt64]
 
     /// If `only` is set, responses about other keys are ignored.
@@ -47,7 +47,7 @@ struct RevisionReplay {
         }
     }
 
-    /// Returns the raw result.
+    /// Runs the check and returns its result, without building a counterexample.
     private func finding() -> CheckResult {
         if let finding = malformedResponse(in: history) { return .violation(finding) }
         if let operation = history.operations.first(where: { $0.hasChanged && $0.writtenRevision == nil }) {
@@ -56,7 +56,8 @@ struct RevisionReplay {
         }
         let order = RevisionOrder(history)
         if let finding = order.finding() { return .violation(finding) }
-        // Most violations show in a single key, where they are faster to find and explain.
+        // Most violations involve a single key, and checking one key at a time finds and explains them
+        // faster.
         let checkPerKey = checkPerKey()
         if case .violation = checkPerKey { return checkPerKey }
         if let finding = order.sharedRevision() { return .violation(finding) }
@@ -101,8 +102,9 @@ struct RevisionReplay {
         return .violation(explainer.counterexample())
     }
 
-    /// Checks whether some order explains every response and revision. This check is conclusive; the earlier
-    /// ones find most violations sooner and explain them better.
+    /// Checks whether some order of all operations explains every response and revision. This check gives the
+    /// final verdict. The per-key checks run first because they find most violations sooner and explain them
+    /// better.
     private static func whole(_ history: History, budget: Int) -> CheckResult {
         var replay = JointReplay(JointProblem(history, isDense: history.isExclusive), budget: budget)
         switch replay.run() {
@@ -119,7 +121,8 @@ struct RevisionReplay {
         }
     }
 
-    /// Returns the unexplained revision, if the history would be valid with outside writers.
+    /// Returns a revision that no recorded write could have created, provided that the history would be valid
+    /// if unrecorded clients had also written.
     private static func gap(_ history: History, budget: Int) -> Finding? {
         let gaps = RevisionGaps(history, RevisionOrder(history))
         guard let first = gaps.first else { return nil }

@@ -31,10 +31,11 @@ struct BlackBoxChecker {
         }
     }
 
-    /// Returns the raw result.
+    /// Runs the check and returns its result, without building a counterexample.
     private func finding() -> CheckResult {
         if let finding = malformedResponse(in: history) { return .violation(finding) }
-        // Most violations show in a single key, where they are faster to find and explain.
+        // Most violations involve a single key, and checking one key at a time finds and explains them
+        // faster.
         let responses = responses(.keys)
         if case .violation = responses { return responses }
         return scope == .keys ? responses : self.responses(.whole)

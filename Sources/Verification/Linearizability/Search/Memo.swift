@@ -1,9 +1,10 @@
 import Primitives
 
-/// Memoizes dead ends of the search: the state, the completed required operations and the optional operations
-/// used. Reaching the same point with a superset of those optional operations is also a dead end.
+/// Memoizes dead ends of the search. Each records the model's state, the completed ("required") operations
+/// applied, and the operations with unknown outcomes ("optional") applied. Reaching the same point with a
+/// superset of those optional operations is also a dead end.
 ///
-/// Required operations are sorted by call time, so the completed set is a prefix plus a few more. Only the
+/// Required operations are sorted by call time, so the applied ones form a prefix plus a few more. Only the
 /// bitset words after the prefix are stored.
 struct Memo {
     /// A bitset stored from word `first` on. Earlier words are all ones and later words all zeros.
@@ -18,7 +19,8 @@ struct Memo {
         var first: Int32
         var count: Int32
         var words: Int
-        /// The arena offset of the newest set of optional operations, or -1 if there is none.
+        /// The offset in `arena` of this entry's newest set of applied operations with unknown outcomes, or
+        /// -1 if there is none.
         var used: Int
     }
 
@@ -26,8 +28,8 @@ struct Memo {
     private var entries: [Entry] = []
     /// A linear-probing hash table of 1-based indices into `entries`. Its length is a power of two.
     private var table = [UInt32](repeating: 0, count: 1024)
-    /// Storage for windows and for sets of optional operations. Each set is preceded by the offset of its
-    /// entry's next set.
+    /// Storage for the bitsets of applied operations. The sets of optional operations of one entry form a
+    /// linked list: each set is preceded by the offset of the next.
     private var arena: [UInt64] = []
 
     /// `usedCount` is the number of words in a set of optional operations.
@@ -36,7 +38,8 @@ struct Memo {
     /// The number of memoized states.
     var count: Int { entries.count }
 
-    /// Records a search state. Returns false if it, or one that dominates it, is already known.
+    /// Records a search state. Returns false if the same state was already reached using the same operations
+    /// with unknown outcomes, or a subset of them.
     mutating func insert(_ state: Int32, hash: UInt64, done: Window, used: [UInt64]) -> Bool {
         if 2 * entries.count >= table.count { grow() }
         let hash = hash ^ mixed(UInt64(UInt32(bitPattern: state)))

@@ -13,12 +13,13 @@ import Primitives
 
 /// The input to the search.
 struct SearchProblem {
-    /// The intervals of the required operations, sorted by start.
+    /// The call and return times of the completed operations, sorted by call time.
     var required: [Interval]
-    /// The invocation time of each optional operation. Members of a class are adjacent and sorted by it.
+    /// The invocation time of each operation with an unknown outcome. Identical operations are adjacent and
+    /// sorted by invocation time.
     var optional: [Int64] = []
-    /// The start index of each class, followed by the number of optional operations. Members of a class
-    /// differ only in start time.
+    /// The index in `optional` at which each class of identical operations starts, followed by
+    /// `optional.count`. The operations in a class differ only in start time.
     var classes: [Int] = [0]
     var tokens: ValueTokens?
     /// The maximum number of steps.
@@ -77,12 +78,14 @@ struct Search<Model: SearchModel> {
     private var state: Int32 = 0
     private var hash: UInt64 = 0
     private var done: [UInt64]
-    /// All required operations below `base` are done, and none above `top`.
+    /// All completed operations with an index below `base` have been applied, and none with an index above
+    /// `top`.
     private var base = 0
     private var top = -1
     private var used: [UInt64]
     private var usedOfClass: [Int]
-    /// For each token, the number of remaining operations that require it and that can produce it.
+    /// For each tracked value, the number of remaining operations that must observe it (`needed`) and that
+    /// can write it (`producers`).
     private var needed: [Int]
     private var producers: [Int]
 
@@ -189,7 +192,8 @@ struct Search<Model: SearchModel> {
 
     // MARK: Steps
 
-    /// Applies a choice unless it leads to a known dead end. Forced choices have no cursor and skip the memo.
+    /// Applies a choice unless it leads to a known dead end. A choice without alternatives has no cursor and
+    /// is not looked up in the memo.
     private mutating func enter(_ choice: SearchChoice, _ next: Model.State, cursor: Cursor?) -> Bool {
         let from = model.token(of: states[Int(state)])
         push(choice, code(of: next), cursor: cursor)

@@ -16,8 +16,8 @@ struct SearchQuery {
         var interval: Interval
     }
 
-    /// Creates a query. Optional members use only the start of their interval. Multi-key queries have no
-    /// slots.
+    /// Creates a query. For operations with unknown outcomes, only the start of the interval is used. `slots`
+    /// is nil in a multi-key query.
     init(
         required: [Member], optional: [Member], keyCount: Int, rules: KeyRules, slots: RevisionSlots?,
         budget: Int
@@ -107,7 +107,8 @@ extension CompiledHistory {
     var singleKeys: [[Int]] { keys.indices.map { [$0] } }
 
     /// Restricts an operation to a group of keys, renumbering the keys within the group. A transaction with
-    /// an unknown outcome becomes separate writes, because other keys decide which of them happen.
+    /// an unknown outcome is split into independent writes, because keys outside the group may decide which
+    /// writes happen.
     func operations(_ index: Int, in group: [Int]) -> [ModelOperation] {
         var parts: [KeyPart] = []
         for var part in self.parts[index] {

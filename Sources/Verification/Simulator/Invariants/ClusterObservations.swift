@@ -112,21 +112,22 @@ struct QueueSizes: Sendable {
 // MARK: - Turns
 
 extension ClusterObservations {
-    /// Records a node's state at the end of a turn.
+    /// Records a node's state at the end of a turn (one iteration of its event loop).
     func recordState(_ node: NodeGhost, _ state: NodeState) {
         node.before = node.now
         node.now = state
         if !state.abstains { node.lost = nil }
     }
 
-    /// Records a persist that the node requested in its last turn.
+    /// Records a disk write that the node requested in its last event loop iteration.
     func recordPersist(_ node: NodeGhost, _ persist: Persist) throws(Violation) {
         var change = LogChange()
         var pending = PendingPersist(sequence: persist.sequence, hardState: persist.hardState)
         if let position = persist.resetTo {
             change.resetTo = position
             pending.resetTo = position
-            // An uncommitted position has no checksum. The snapshot invariants report that case.
+            // The checksum is unknown if the position is not committed. Use 0, because the snapshot
+            // invariants report that violation.
             pending.resetChain = committedLog.chain(at: position.index) ?? 0
             node.memory = LogGhost(after: position, chain: pending.resetChain)
             node.configurations.removeAll()
@@ -183,7 +184,8 @@ extension ClusterObservations {
         }
     }
 
-    /// Emits events for the node's state changes in a turn. The turn's persists must be recorded first.
+    /// Emits events for the node's state changes in one event loop iteration. Call `recordPersist` for that
+    /// iteration's disk writes first.
     func recordTransitions(_ node: NodeGhost) throws(Violation) {
         let state = node.now
         if state.role == .leader, node.before.role != .leader || node.before.term != state.term {
@@ -198,12 +200,13 @@ extension ClusterObservations {
         node.memory.forget(upTo: min(state.first.previous, state.applied))
     }
 
-    /// Extends the committed log with the entries that this node committed first.
+    /// Extends the committed log with the entries that this node was the first to commit.
     private func extendCommittedLog(_ node: NodeGhost) throws(Violation) {
         let from = committedLog.lastIndex.next
         while committedLog.lastIndex < node.now.commit {
             let index = committedLog.lastIndex.next
-            // Another invariant reports a node that commits an entry that it does not have.
+            // Stop if the node committed an entry that is not in its log. Another invariant reports that
+            // violation.
             guard let mark = node.memory.mark(at: index),
                 let known = entryRegistry.find(LogPosition(index: index, term: mark.term))
             else { break }
@@ -225,7 +228,7 @@ extension ClusterObservations {
 // MARK: - Disks, starts and crashes
 
 extension ClusterObservations {
-    /// Records that all persists up to `sequence` are durable, before the node is notified.
+    /// Records that all disk writes up to number `sequence` are durable, before the node is notified.
     func recordDurable(_ node: NodeGhost, upTo sequence: UInt64) throws(Violation) {
         var done = 0
         while done < node.pending.count, node.pending[done].sequence <= sequence {
@@ -246,9 +249,9 @@ extension ClusterObservations {
         try emit(.died, .died(node.index, death))
     }
 
-    /// Records a node's start. `log` is the durable log that it recovered, or nil if that contains entries
-    /// that were never written. When the event is emitted, `node.disk` and `node.pending` still describe the
-    /// previous process.
+    /// Records a node's start. `log` is the log that the node recovered from disk, or nil if the recovered
+    /// log has entries that were never written. When the event is emitted, `node.disk` and `node.pending`
+    /// still describe the previous process.
     func recordStart(_ node: NodeGhost, _ state: NodeState, log: LogGhost?) throws(Violation) {
         node.isAlive = true
         node.isPaused = false
@@ -275,7 +278,8 @@ extension ClusterObservations {
         }
         node.disk.record(state.term, state.vote, state.commit)
         node.disk.log = log
-        // Newer checkpoints were damaged, and one may have become durable just before the crash.
+        // Any checkpoint newer than the recovered one was damaged, so forget it. The recovered one may not be
+        // recorded yet, if it became durable just before the crash.
         node.disk.checkpoints.removeAll { $0.index > state.checkpoint }
         if state.checkpoint > node.disk.checkpointed {
             let term = committedLog.term(at: state.checkpoint) ?? .zero

@@ -7,14 +7,14 @@ struct EntryRegistry: Sendable {
     /// A recorded entry.
     struct RecordedEntry: Sendable {
         var term: Term
-        /// The term of the entry before it.
+        /// The term of the preceding log entry.
         var previousTerm: Term
         /// A checksum of the entry's content.
         var content: UInt64
         /// A checksum of the log up to and including the entry.
         var chain: UInt64
         var kind: Entry.Kind
-        /// Cleared once it is no longer needed.
+        /// The entry's payload. It is cleared once no check needs to apply the entry again.
         var payload: [UInt8]
         /// The true time at which the entry was created.
         var createdAt: Instant
@@ -28,7 +28,7 @@ struct EntryRegistry: Sendable {
 
     /// The first entry seen at each index, starting at index 1.
     private var first: [RecordedEntry?] = []
-    /// Entries from other terms at those indices.
+    /// Further entries at indices that `first` already holds, created in other terms.
     private var others: [LogPosition: RecordedEntry] = [:]
     private var forgotten = 0
 
@@ -46,7 +46,9 @@ struct EntryRegistry: Sendable {
         content.add(entry.payload)
         let position = LogPosition(index: entry.index, term: entry.term)
         if let (known, chain, previousTerm) = lookUp(position) {
-            if known != content.value { return .conflict("\(position) has two different contents") }
+            if known != content.value {
+                return .conflict("two different entries exist at position \(position)")
+            }
             if previousTerm != previous.term {
                 return .conflict(
                     """

@@ -16,7 +16,7 @@ public final class InvariantChecker: Observer {
     private let listeners: [any SimulationEventListener]
     private var observations: ClusterObservations?
     private var source: SimulatedSource?
-    /// The last duplicate count of each link, by node and peer.
+    /// The last seen count of duplicate message batches on each peer connection, by node and peer.
     private var duplicates: [UInt64] = []
 
     /// Creates an observer for one run.
@@ -205,8 +205,9 @@ extension InvariantChecker {
         }
     }
 
-    /// Returns whether the node dropped the batch as a duplicate, according to its link's counter. If a
-    /// duplicate and a new batch arrive from one peer in the same turn, both are treated as new.
+    /// Returns whether the node dropped this batch of peer messages as a duplicate, according to the
+    /// duplicate counter for that peer. If a duplicate and a new batch arrive from one peer in the same event
+    /// loop iteration, both are treated as new.
     private func isDuplicate(_ envelope: Envelope, _ turn: Turn, _ simulation: Simulation) -> Bool {
         let peer = Int(envelope.from.rawValue) - 1
         guard peer >= 0, peer < simulation.nodes.count, peer != turn.node else { return false }
@@ -215,7 +216,8 @@ extension InvariantChecker {
         }
         let index = turn.node * simulation.nodes.count + peer
         guard let count, count > duplicates[index] else {
-            // The link may have been recreated.
+            // The counter restarts if the connection state for this peer was recreated, so store the current
+            // value.
             duplicates[index] = count ?? 0
             return false
         }

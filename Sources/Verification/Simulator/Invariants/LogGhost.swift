@@ -27,12 +27,12 @@ struct LogGhost: Sendable {
         baseChain = chain
     }
 
-    /// The index of the last entry, or of the base.
+    /// The index of the last entry, or of `base` if the log is empty.
     var lastIndex: LogIndex { base.index + UInt64(marks.count) }
-    /// The last entry, or the base.
+    /// The position of the last entry, or `base` if the log is empty.
     var last: LogPosition { LogPosition(index: lastIndex, term: marks.last?.term ?? base.term) }
 
-    /// Returns the mark at `index`, or nil if that is before the base or past the end.
+    /// Returns the term and checksum at `index`, or nil if `index` is before `base` or past the end.
     func mark(at index: LogIndex) -> Mark? {
         guard index > base.index else {
             return index == base.index ? Mark(term: base.term, chain: baseChain) : nil

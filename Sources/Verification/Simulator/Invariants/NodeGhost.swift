@@ -9,7 +9,7 @@ final class NodeGhost {
     let index: Int
     let id: NodeID
 
-    // The process.
+    // The state of the node's process.
     var isAlive = false
     var isPaused = false
     /// Whether the process was notified of its removal from the cluster.
@@ -18,12 +18,13 @@ final class NodeGhost {
     var hasDiverged = false
     /// The number of times that the node has started.
     var incarnation = 0
-    /// The state at the end of the last turn. `before` is the state one turn earlier.
+    /// The node's state at the end of its last event loop iteration. `before` is the state one iteration
+    /// earlier.
     var now = NodeState()
     var before = NodeState()
-    /// The node's clock in its last turn.
+    /// The node's clock reading in its last event loop iteration.
     var clock = Instant.zero
-    /// The incarnation in which `clock` was read.
+    /// The value of `incarnation` when `clock` was read.
     var clockIncarnation = 0
     var wall = WallTime(milliseconds: 0)
     /// The in-memory log.
@@ -33,15 +34,16 @@ final class NodeGhost {
     /// Whether the node recovered a log entry that was never written.
     var hasUnknownEntries = false
 
-    // The disk.
+    // The state of the node's disk.
     /// The state reported as durable.
     var disk = DiskGhost()
-    /// The disk's contents before they were lost, or nil once the node stops abstaining. Until then its
-    /// acknowledgements still count, because it cannot help to elect a leader that lacks those entries.
+    /// The contents of the node's disk before it lost them, or nil once the node may vote again. Until then
+    /// the node's earlier acknowledgements still count, because it cannot help to elect a leader that lacks
+    /// the acknowledged entries.
     var lost: DiskGhost?
     /// Whether the node has ever lost durable state.
     var hasLostState = false
-    /// The persists in flight, oldest first.
+    /// The disk writes that are not yet durable, oldest first.
     var pending: [PendingPersist] = []
     /// Whether the disk has had a silent fault, so that durable data may be lost.
     var hasSilentDiskFault = false
@@ -92,7 +94,7 @@ struct DiskGhost: Sendable {
     }
 }
 
-/// A persist in flight to the disk.
+/// A disk write that the node has submitted and that is not yet durable.
 struct PendingPersist: Sendable {
     var sequence: UInt64
     var hardState: HardState?
@@ -101,7 +103,7 @@ struct PendingPersist: Sendable {
     var first = LogIndex.zero
     var marks: [LogGhost.Mark] = []
 
-    /// Applies the persist to `log` as the disk thread would, limited to its first `count` entries.
+    /// Applies this write to `log` as the disk thread would, but only its first `count` entries.
     func apply(to log: inout LogGhost, upTo count: Int = .max) {
         if let resetTo { log = LogGhost(after: resetTo, chain: resetChain) }
         guard !marks.isEmpty, count > 0 else { return }

@@ -4,7 +4,7 @@ import Primitives
 import Replication
 import Store
 
-/// A summary of a node's in-memory state at the end of a turn. It is cheap to copy.
+/// A summary of a node's in-memory state at the end of an event loop iteration. It is cheap to copy.
 struct NodeState: Sendable {
     var role = Role.follower
     var term = Term.zero
@@ -38,7 +38,8 @@ struct NodeState: Sendable {
     /// The state of a node before its first start.
     init() {}
 
-    /// Captures a node's current state. If inlined, it would copy the node once per field.
+    /// Captures a node's current state. Inlining is disabled because the inlined code would copy `node` once
+    /// per field.
     @inline(never) init(of node: Node) {
         role = node.replica.raft.role
         term = node.replica.raft.term

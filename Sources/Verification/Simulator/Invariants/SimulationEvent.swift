@@ -6,8 +6,8 @@ import Wire
 
 /// An event on one node, identified by its 0-based index, or in the whole cluster.
 ///
-/// A turn emits its inputs first, in order, then changes to the log, term and state, then its outputs, and
-/// finally ``turnEnded(_:)``.
+/// A turn is one iteration of a node's event loop. It emits its inputs first, in order, then changes to the
+/// log, term and state, then its outputs, and finally ``turnEnded(_:)``.
 enum SimulationEvent {
     // Process lifecycle.
     /// The node recovered from its disk. `now` is the new process's state and `before` is the old one's.
@@ -21,21 +21,23 @@ enum SimulationEvent {
     /// The process was paused or resumed.
     case stalled(Int, isPaused: Bool)
 
-    // Inputs of a turn. The node's `now` is still the state before the turn.
-    /// A batch arrived from a peer. Its messages follow as separate events, unless the node dropped it as a
-    /// duplicate.
+    // Inputs to one event loop iteration. The node's `now` property still holds the state before the
+    // iteration.
+    /// A batch of messages arrived from a peer. The messages follow as separate events, unless the node
+    /// dropped the batch as a duplicate.
     case receivedBatch(Int, Envelope, isResponse: Bool, isDuplicate: Bool)
     /// The node received a Raft message.
     case received(Int, Message)
-    /// The node received another kind of peer message.
+    /// The node received a peer message that is not a Raft message.
     case receivedPeerMessage(Int, PeerMessage)
     /// Any other input, such as a client request, a timeout or a disk report.
     case event(Int, NodeEvent)
 
-    // State changes. The node's `now` is the state after the turn, and `before` is the state before it.
+    // State changes. The node's `now` property holds the state after the event loop iteration, and `before`
+    // holds the state before it.
     /// The in-memory log changed.
     case logged(Int, LogChange)
-    /// The node became leader of the term in `now`.
+    /// The node became leader of its current term.
     case elected(Int)
     /// The node is the first to commit these entries.
     case firstCommitted(Int, from: LogIndex, upTo: LogIndex)
@@ -44,22 +46,22 @@ enum SimulationEvent {
     /// The node applied entries or installed a snapshot.
     case applied(Int)
 
-    // Outputs of a turn.
+    // Outputs of one event loop iteration.
     /// The node sent a Raft message.
     case sent(Int, Message)
-    /// The node sent another kind of peer message.
+    /// The node sent a peer message that is not a Raft message.
     case sentPeerMessage(Int, PeerMessage, to: NodeID)
     /// An effect for clients or operators.
     case client(Int, ReplicaEffect)
-    /// Any other effect except a persist.
+    /// The node produced an effect that is not a message, a client effect or a disk write.
     case effect(Int, NodeEffect)
-    /// The turn ended.
+    /// The node finished one event loop iteration.
     case turnEnded(Int)
 
     // Background threads.
     /// The disk thread ran.
     case disk(Int, LogTurn)
-    /// More persists became durable.
+    /// More of the node's disk writes became durable.
     case durable(Int)
     /// The checkpoint thread ran.
     case checkpoints(Int, CheckpointTurn)
@@ -86,7 +88,7 @@ enum TransitFailure: Sendable {
     case lost, duplicated, timedOut, broken
 }
 
-/// The effect of a persist on the log.
+/// The changes that one disk write makes to the log.
 struct LogChange: Sendable {
     /// The first truncated index, and the last position before the truncation.
     var truncated: (from: LogIndex, last: LogPosition)?

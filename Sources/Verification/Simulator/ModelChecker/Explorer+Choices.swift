@@ -74,7 +74,8 @@ extension ModelChecker.Explorer {
         }
     }
 
-    /// Tries each in-flight message: delivered on time or late, duplicated, delayed or shortened.
+    /// Tries every action on each in-flight message: delivering it on time or late, duplicating it, delaying
+    /// it, or dropping its last entry.
     mutating func chooseArrivals(_ world: ModelChecker.World, from state: Int) {
         let ghost = world.ghost
         let mayDelay = bounds.order != .any && mayFail(.delays, bounds.delays, ghost)

@@ -15,7 +15,9 @@ extension ModelChecker.Explorer {
     private mutating func flight(of message: Message) -> ModelChecker.InFlightMessage {
         let (number, isNew) = messages.number(of: message) { $0.feed(&$1) }
         if isNew {
-            precondition(number < ModelChecker.Action.operandMask, "too many different messages")
+            precondition(
+                number < ModelChecker.Action.operandMask,
+                "the model checker found more distinct messages than an action can encode")
             headers.append(ModelChecker.Header(message))
         }
         return ModelChecker.InFlightMessage(
@@ -75,8 +77,8 @@ extension ModelChecker.Explorer {
         let arriving = index.map { world.network.flights[$0] }
         collectSends(world, arriving, isDuplicated: isDuplicated, outcome)
         if outcome.member == old && change.added.isEmpty && outcome.responses < 0 {
-            // A no-op message matters only if it unblocks something. Otherwise it is equivalent to a lost
-            // message.
+            // Delivering a message that changes nothing matters only if another step was waiting for that
+            // delivery. Otherwise it is equivalent to losing the message.
             guard let index, index < world.network.queued, !change.removed.isEmpty,
                 bounds.haste != nil || world.network.isAwaited(index)
             else { return false }
@@ -87,7 +89,7 @@ extension ModelChecker.Explorer {
         change.network.assign(world.network)
         for flight in change.removed { change.network.remove(flight) }
         for flight in change.added { change.network.add(flight) }
-        // The duplicate may arrive at any time.
+        // Mark the duplicate as delayed, so that it can arrive at any later time.
         if isDuplicated, let arriving, bounds.order != .any { change.network.delay(arriving) }
         count(action, summaries[Int(old)], isHasty: world.network.queued > 0 && action.kind.isSpontaneous)
         updateGhost(action, outcome)
@@ -179,7 +181,7 @@ extension ModelChecker.Explorer {
     }
 
     /// Removes in-flight messages that can no longer affect the node. Returns false if the step duplicated
-    /// such a message.
+    /// one of the removed messages.
     private mutating func collectObsolete(
         _ world: ModelChecker.World, _ arriving: ModelChecker.InFlightMessage?, isDuplicated: Bool
     ) -> Bool {
@@ -203,7 +205,12 @@ extension ModelChecker.Explorer {
         guard outcome.member != member || outcome.sendCount > 0 || outcome.responses >= 0 else { return }
         change.failure = ModelChecker.InvariantFailure(
             invariant: "late answers",
-            text: "\(members[Int(member)].raft) reacts to the obsolete \(messages[flight.message])")
+            text:
+                """
+                the message \(messages[flight.message]) was considered obsolete, but it still affects the \
+                node \(members[Int(member)].raft)
+                """
+        )
     }
 
     /// Updates the ghost state.
@@ -301,7 +308,8 @@ extension ModelChecker.Explorer {
         return minimum
     }
 
-    /// Computes the digest sums of `world` with `change` applied, one 64-bit half at a time.
+    /// Computes the digests of `world` with `change` applied. Each 128-bit digest is a sum over nodes and
+    /// messages, and is passed to `body` one 64-bit half at a time.
     private func addUp(_ world: ModelChecker.World, _ body: (Int, UInt64) -> Void) {
         let stride = members.stride
         let old = Int(world.members[change.node]) * stride

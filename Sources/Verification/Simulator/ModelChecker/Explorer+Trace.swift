@@ -56,7 +56,7 @@ extension ModelChecker.Explorer {
             if variant.contains(.duplicated) { text += "; a copy stays in flight" }
         case .timeout: text = "\(node) has a timeout"
         case .propose: text = "\(node) is asked to append a command"
-        case .read: text = "\(node) is asked for read \(action.operand)"
+        case .read: text = "\(node) receives client read \(action.operand)"
         case .transfer: text = "\(node) is asked to transfer leadership to node \(action.operand + 1)"
         case .persisted: text = "\(node)'s disk completes the oldest write"
         case .crash: text = "\(node) crashes and restarts"
@@ -65,11 +65,11 @@ extension ModelChecker.Explorer {
         case .delay: text = "\(messages[Int(action.operand)].traceText) is delayed"
         case .shorten: text = "\(messages[Int(action.operand)].traceText) loses its last entry"
         case .isolate: text = "\(node) goes to the other side of a partition"
-        case .rejoin: text = "\(node) rejoins from the other side"
+        case .rejoin: text = "\(node) returns from the other side of the partition"
         case .unreachable: text = "\(node) can't reach node \(action.operand + 1)"
         }
         if variant.contains(.slow) { text += "; the resulting disk write is slow" }
-        if variant.contains(.open) { text += "; the turn continues" }
+        if variant.contains(.open) { text += "; the node handles its next event before flushing its output" }
         return text
     }
 
@@ -82,7 +82,7 @@ extension ModelChecker.Explorer {
         text += ", log \(summary.logText), commit \(raft.commit)"
         if !member.pending.isEmpty {
             text += "; on disk: term \(disk.term), vote \(disk.vote?.description ?? "none"), log to"
-            text += " \(member.disk.log.lastIndex), \(member.pending.count) to write"
+            text += " \(member.disk.log.lastIndex), \(member.pending.count) writes pending"
         }
         return text
     }
@@ -102,8 +102,8 @@ extension Message {
             case .matched(let index): return "append response \(route): matches up to \(index)"
             case .rejected(let hint, let last):
                 return
-                    "append response \(route): no match at \(response.previous), perhaps at \(hint), "
-                    + "ends at \(last)"
+                    "append response \(route): no match at \(response.previous), retry hint \(hint), "
+                    + "log ends at \(last)"
             }
         case .heartbeat(let heartbeat):
             return "heartbeat \(route): commit \(heartbeat.commit), round \(heartbeat.round)"
@@ -115,9 +115,9 @@ extension Message {
             return "\(response.isPreVote ? "pre-vote" : "vote") \(route): \(response.granted ? "yes" : "no")"
         case .installSnapshot(let reference): return "install snapshot \(route): \(reference.position)"
         case .timeoutNow: return "timeout now \(route)"
-        case .readIndexRequest(let token): return "read index request \(route): \(token)"
+        case .readIndexRequest(let token): return "read index request \(route): read \(token)"
         case .readIndexResponse(let token, let index):
-            return "read index response \(route): \(token), index \(index?.description ?? "none")"
+            return "read index response \(route): read \(token), index \(index?.description ?? "none")"
         }
     }
 }

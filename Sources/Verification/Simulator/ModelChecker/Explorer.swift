@@ -3,8 +3,9 @@ import Primitives
 
 extension ModelChecker {
     /// The breadth-first search. States are numbered in discovery order. Only each state's digest, parent and
-    /// action are stored: 24 bytes plus hash table overhead. A state is rebuilt by replaying its path. States
-    /// at one depth are ordered by parent, so this costs little more than one step per state.
+    /// action are stored: 24 bytes plus hash table overhead. A state is rebuilt by replaying the actions that
+    /// led to it. Consecutive states share most of that path, because states at one depth are ordered by
+    /// parent, so rebuilding costs little more than one step per state.
     struct Explorer: ~Copyable {
         let bounds: Bounds
         /// The node permutations used for symmetry reduction, starting with the identity.
@@ -37,7 +38,8 @@ extension ModelChecker {
         private(set) var violation: (state: Int, action: Action?, breach: InvariantFailure)?
         /// An extra check of each new state, for tests.
         var extraCheck: ((borrowing WorldView) -> String?)?
-        /// Called with the state and the step before the core runs, so that a trap in the core can be traced.
+        /// Called with the state and the step before the Raft core runs, so that a crash in the core can be
+        /// traced to that step.
         var beforeRun: ((_ state: Int, _ step: UInt32) -> Void)?
 
         init(_ bounds: Bounds, _ search: Search = Search()) {
@@ -142,7 +144,7 @@ extension ModelChecker.Explorer {
         return .violation
     }
 
-    /// Rebuilds the global state numbered `state` at the end of the path.
+    /// Rebuilds the global state numbered `state`, and makes it the last element of `path`.
     private mutating func visit(_ state: Int) {
         var steps: [(state: Int, action: ModelChecker.Action)] = []
         var ancestor = state

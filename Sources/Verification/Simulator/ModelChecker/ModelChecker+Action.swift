@@ -18,13 +18,13 @@ extension ModelChecker {
         /// Variants of a step.
         struct Variant: OptionSet {
             let rawValue: UInt32
-            /// The resulting persist is not immediately durable.
+            /// The disk write that the step causes does not become durable immediately.
             static let slow = Variant(rawValue: 1)
             /// The message arrives after the receiver has lost contact with its leader.
             static let late = Variant(rawValue: 2)
             /// The message is duplicated: it arrives and also stays in flight.
             static let duplicated = Variant(rawValue: 4)
-            /// The turn continues with the node's next event.
+            /// The node handles its next event before flushing its output.
             static let open = Variant(rawValue: 8)
         }
 
@@ -63,7 +63,8 @@ extension ModelChecker {
         var event: UInt32 { code & ~(7 << Self.operandBits | Variant.duplicated.rawValue << 24) }
     }
 
-    /// A message in flight: its number, sender and receiver, and whether it is delayed.
+    /// A message in flight: its index in the table of distinct messages, its sender and receiver, and whether
+    /// it is delayed.
     struct InFlightMessage: Equatable, Comparable {
         let code: UInt32
 
@@ -71,7 +72,7 @@ extension ModelChecker {
 
         init(code: UInt32) { self.code = code }
 
-        /// Node indices are 0-based.
+        /// Creates an in-flight message. `sender` and `receiver` are 0-based node indices.
         init(message: Int, from sender: Int, to receiver: Int) {
             let link = UInt32(receiver) << 3 | UInt32(sender)
             code = link << Action.operandBits | UInt32(message)

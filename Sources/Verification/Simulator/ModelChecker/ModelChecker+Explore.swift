@@ -15,7 +15,8 @@ extension ModelChecker {
         public var nodeStates: Int
         /// The number of distinct messages.
         public var messages: Int
-        /// The number of times that the core ran, which is once per node state and event.
+        /// The number of times that the Raft core ran. Results are cached, so it runs once per node state and
+        /// event.
         public var runs: Int
         /// The search's approximate memory use in bytes.
         public var bytes: Int
@@ -92,8 +93,8 @@ extension ModelChecker {
         public var bytes = 3 << 30
         /// An extra check of each state, which returns a description of any violation.
         public var extraCheck: ((borrowing WorldView) -> String?)?
-        /// Called with the state number and the step before the core runs. If the core traps, pass the last
-        /// call's arguments to ``ModelChecker/trace(_:to:step:)``.
+        /// Called with the state number and the step before the Raft core runs. If the core crashes, pass the
+        /// last call's arguments to ``ModelChecker/trace(_:to:step:)``.
         public var beforeRun: ((_ state: Int, _ step: UInt32) -> Void)?
         /// Called every few thousand states. The search stops if it returns false.
         public var shouldContinue: (Progress) -> Bool = { _ in true }

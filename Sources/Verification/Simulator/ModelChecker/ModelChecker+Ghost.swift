@@ -1,8 +1,8 @@
 import Consensus
 
 extension ModelChecker {
-    /// The ghost state: the history needed to check later steps, and how much of each bound is used. It is
-    /// part of the global state.
+    /// The ghost state: the facts about earlier steps that the invariants need, and how much of each bound
+    /// has been used. It is part of the global state.
     struct Ghost: Equatable {
         /// The quantities that the bounds limit.
         enum Budget: UInt64, CaseIterable {
@@ -24,7 +24,7 @@ extension ModelChecker {
         private(set) var commitTerms = PackedLog()
         /// The elected node, in four bits per term.
         private var leaders: UInt64 = 0
-        /// Four bits for each budget.
+        /// How much of each `Budget` has been used, in four bits each.
         private var spent: UInt64 = 0
         /// Eight bits per pending read: its 1-based node (3 bits) and the committed log's length when it
         /// began (5 bits).
@@ -104,7 +104,8 @@ extension ModelChecker.Ghost {
             digests.append(shared.high)
             digests.append(shared.low)
         }
-        // Add each node's state under every id that it can be permuted to.
+        // Add each node's ghost state to each permutation's digest, under the id that the permutation gives
+        // the node.
         for node in 0..<nodes {
             let (history, open) = digestWords(of: node)
             if history == 0 && open == 0 { continue }
@@ -123,7 +124,8 @@ extension ModelChecker.Ghost {
         }
     }
 
-    /// Returns two words for a node: the terms that it led with its partition side, and its pending reads.
+    /// Returns two 64-bit words for a node. The first holds the terms that it led and its side of the
+    /// partition; the second holds its pending reads.
     private func digestWords(of node: Int) -> (UInt64, UInt64) {
         var history: UInt64 = isIsolated(node) ? 1 : 0
         for term in 1..<16 where leader(of: term) == node + 1 { history |= 1 << UInt64(term) }

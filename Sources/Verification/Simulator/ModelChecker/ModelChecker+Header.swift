@@ -1,8 +1,8 @@
 import Consensus
 import Primitives
 
-// Responses that can no longer have an effect are removed from the network. Otherwise each state would have
-// many equivalent variants.
+// The model checker removes responses that can no longer have an effect from the network. Otherwise it would
+// explore many states that differ only in such responses.
 
 extension ModelChecker {
     /// The fields that determine whether an in-flight message still matters.
@@ -35,8 +35,9 @@ extension ModelChecker {
             self.hasEntries = hasEntries
         }
 
-        /// Returns whether the message can never affect its receiver again. The receiver has durably moved
-        /// past its term or request, so not even a crash makes it relevant.
+        /// Returns whether the message can never affect its receiver again. That is so if the receiver has
+        /// durably moved past the message's term or request, because not even a crash can then make the
+        /// message relevant.
         func isObsolete(for node: Summary) -> Bool {
             switch kind {
             case .other: false

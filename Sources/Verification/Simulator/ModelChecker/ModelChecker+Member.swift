@@ -2,7 +2,7 @@ import Consensus
 import Primitives
 
 extension ModelChecker {
-    /// One node: the Raft core, its host and its disk.
+    /// One node: the Raft core, the state of the code that drives it, and its disk.
     struct Member {
         var raft: Raft
         /// The node's own clock.
@@ -11,9 +11,9 @@ extension ModelChecker {
         var disk: DurableState
         /// The log as submitted to the disk, durable or not.
         var written: EntryLog
-        /// The persists that are not yet durable, oldest first.
+        /// The disk writes that are not yet durable, oldest first.
         var pending: [Persist] = []
-        /// The messages held until the current turn ends.
+        /// The outgoing messages held until the node flushes its output.
         var held: [Message] = []
         var isMidTurn = false
         /// The number of restarts.
@@ -30,8 +30,8 @@ extension ModelChecker {
         /// How long a node must go without hearing from its leader before it grants votes.
         static let silence = Instant.TimeAmount.milliseconds(11)
 
-        /// Returns options with fixed timeouts, of which only the order matters. A leader steps down at the
-        /// second heartbeat after the last response.
+        /// Returns Raft options with fixed timeouts. Only the relative order of the timeouts matters. A
+        /// leader steps down at the second heartbeat after the last response.
         static func options(_ id: NodeID, _ bounds: Bounds) -> Raft.Options {
             let single = Instant.TimeAmount(nanoseconds: 1)
             var options = Raft.Options(id: id)
@@ -43,7 +43,8 @@ extension ModelChecker {
             return options
         }
 
-        /// The seed determines only the first of a follower's request numbers.
+        /// Starts a Raft core from the state on disk. `seed` determines only the first id that a follower
+        /// uses for its read index requests.
         static func start(_ disk: DurableState, _ options: Raft.Options, seed: UInt64) -> Raft {
             let restored = Raft.Restored(
                 hardState: disk.hardState, snapshot: disk.snapshot, log: disk.log.terms)
@@ -93,7 +94,7 @@ extension ModelChecker {
             return Array(entries[first..<first + Int(range.upperBound - range.lowerBound)])
         }
 
-        /// Applies a persist. Returns false if that would leave a gap.
+        /// Applies a disk write to the log. Returns false if that would leave a gap.
         mutating func write(_ persist: Persist) -> Bool {
             if let position = persist.resetTo {
                 base = position

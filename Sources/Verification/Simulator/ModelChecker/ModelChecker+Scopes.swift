@@ -13,7 +13,10 @@ extension ModelChecker {
     /// huge and the search stays shallow. The others restrict message order and faults, so they finish or
     /// reach several elections deep.
     public static let scopes: [Scope] = [
-        scope("all", "Everything, with messages in any order, from a fresh cluster.") { _ in },
+        scope(
+            "all",
+            "Many kinds of event and fault combined, with messages in any order, starting from a new cluster."
+        ) { _ in },
         scope("elections", "Elections without entries, with messages in any order; exhaustive.") { bounds in
             bounds.terms = 2
             bounds.entries = 0
@@ -22,7 +25,10 @@ extension ModelChecker {
             bounds.reads = 0
             bounds.duplicates = 1
         },
-        scope("turns", "Events that share a turn, messages in any order.") { bounds in
+        scope(
+            "turns",
+            "Nodes that handle several events before flushing their output, with messages in any order."
+        ) { bounds in
             bounds.terms = 2
             bounds.entries = 1
             bounds.timeouts = 2
@@ -76,7 +82,7 @@ extension ModelChecker {
             bounds.duplicates = 1
             bounds.faults = 4
         },
-        scope("reads", "Reads of leaders and followers across elections.") { bounds in
+        scope("reads", "Linearizable reads on leaders and followers during elections.") { bounds in
             restrict(&bounds)
             bounds.terms = 2
             bounds.timeouts = 1
@@ -98,7 +104,7 @@ extension ModelChecker {
             bounds.partitions = 1
             bounds.faults = 4
         },
-        scope("checkpoints", "Followers that need a checkpoint.") { bounds in
+        scope("checkpoints", "Followers that need a checkpoint from the leader to catch up.") { bounds in
             restrict(&bounds)
             bounds.terms = 2
             bounds.timeouts = 1

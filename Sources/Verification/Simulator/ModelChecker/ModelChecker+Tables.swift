@@ -18,7 +18,7 @@ extension ModelChecker {
         /// The number of digest halves per item.
         var stride: Int { 2 * names.count }
 
-        /// The number of `item`, and whether it is new.
+        /// Returns the index of `item` in the table, adding it if necessary, and whether it was added.
         mutating func number(
             of item: Item, _ feed: (Item, inout StateHasher) -> Void
         ) -> (number: Int, isNew: Bool) {
@@ -42,7 +42,7 @@ extension ModelChecker {
 
     /// The result of one node's step, cached so that the core runs once per node state and event.
     struct Outcome {
-        /// The number of the node's resulting state.
+        /// The index of the node's resulting state in the table of distinct node states.
         let member: UInt32
         /// The offset and count of the step's messages in the shared list.
         let firstSend: UInt32

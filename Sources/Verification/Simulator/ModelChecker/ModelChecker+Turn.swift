@@ -17,15 +17,16 @@ extension ModelChecker {
         private(set) var member: Member
         /// The messages sent, in order.
         private(set) var sends: [Message] = []
-        /// The messages that this step produced, whether sent or held until the turn ends.
+        /// The messages that this step produced, whether sent or held until the node flushes its output.
         var producedMessages: ArraySlice<Message> {
             (member.isMidTurn ? member.held : sends).dropFirst(before.held.count)
         }
         /// The completed reads, each with its read index, or nil if it failed.
         private(set) var responses: [(token: UInt64, index: LogIndex?)] = []
-        /// Whether the step submitted a persist.
+        /// Whether the step submitted a disk write.
         private(set) var hasWritten = false
-        /// Whether a persist contained state, rather than only messages to send after earlier writes.
+        /// Whether a disk write contained data. A write may also be empty and only carry messages to send
+        /// once earlier writes are durable.
         private(set) var hasWrittenState = false
         private(set) var failure: InvariantFailure?
         private var effects: [Effect] = []
@@ -88,7 +89,7 @@ extension ModelChecker.Turn {
         return effects
     }
 
-    /// Ends the turn and performs the core's effects.
+    /// Flushes the Raft core's output and performs its effects.
     private mutating func flush() {
         member.raft.flush(at: member.now, into: &effects)
         let held = member.held
@@ -105,7 +106,9 @@ extension ModelChecker.Turn {
             if persist.hardState != nil || persist.resetTo != nil || !persist.entries.isEmpty {
                 hasWrittenState = true
             }
-            if !member.written.write(persist) { recordFailure("log shape", "\(persist) leaves a gap") }
+            if !member.written.write(persist) {
+                recordFailure("log shape", "the write \(persist) leaves a gap in the log")
+            }
             member.pending.append(persist)
         case .send(let message): send(message)
         case .replicate(let replicate):
@@ -130,7 +133,8 @@ extension ModelChecker.Turn {
         if failure == nil { failure = ModelChecker.InvariantFailure(invariant: invariant, text: text) }
     }
 
-    /// Makes the oldest persist durable, sends the messages that waited for it, and notifies the core.
+    /// Makes the oldest pending disk write durable, sends the messages that waited for it, and notifies the
+    /// Raft core.
     private mutating func completePersist() {
         guard !member.pending.isEmpty else { return }
         let persist = member.pending.removeFirst()
@@ -140,7 +144,9 @@ extension ModelChecker.Turn {
             }
             member.disk.hardState = state
         }
-        if !member.disk.log.write(persist) { recordFailure("log shape", "\(persist) leaves a gap on disk") }
+        if !member.disk.log.write(persist) {
+            recordFailure("log shape", "the write \(persist) leaves a gap in the log on disk")
+        }
         for message in persist.thenSend { send(message) }
         step(.persisted(sequence: persist.sequence))
     }
@@ -162,7 +168,8 @@ extension ModelChecker.Turn {
         member.now = .zero
         member.starts += 1
         let options = ModelChecker.Member.options(member.raft.id, bounds)
-        // The seed matters only for reads, so without them restarts need not be distinguished.
+        // The seed affects only the ids of reads. If the bounds allow no reads, use one seed for all restarts
+        // to reduce the number of states.
         let seed = bounds.reads > 0 ? member.starts : 0
         member.raft = ModelChecker.Member.start(member.disk, options, seed: seed)
     }

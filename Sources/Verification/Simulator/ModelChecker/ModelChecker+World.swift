@@ -9,7 +9,7 @@ extension ModelChecker {
         /// The digests of nodes and messages under each permutation, as pairs of 64-bit halves. They are
         /// sums, so a step can update them incrementally.
         var sums: [UInt64] = []
-        /// The digests of the ghost state, in the same layout.
+        /// The digests of the ghost state, laid out like `sums`.
         var ghostSums: [UInt64] = []
 
         init(_ order: Order) { network = Network(order) }

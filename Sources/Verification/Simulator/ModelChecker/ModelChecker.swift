@@ -53,41 +53,46 @@ public enum ModelChecker {
         public var nodes = 3
         /// The highest term; up to 12.
         public var terms = 3
-        /// Entries proposed to leaders.
+        /// The maximum number of entries proposed to leaders.
         public var entries = 3
-        /// Election timeouts of all nodes.
+        /// The maximum number of election timeouts, summed over all nodes.
         public var timeouts = 3
-        /// Leader timeouts. Each sends a heartbeat, and the leader steps down at the second without a
-        /// response.
+        /// The maximum number of heartbeat timeouts on leaders. Each one sends a heartbeat, and a leader
+        /// steps down at its second heartbeat without a response.
         public var heartbeats = 1
-        /// Reads, at leaders and at followers that know one; up to 7.
+        /// The maximum number of reads, up to 7. A read starts at a leader, or at a follower that knows the
+        /// leader.
         public var reads = 1
         /// Transfers of leadership.
         public var transfers = 0
-        /// Checkpoints that replace the log up to them.
+        /// The maximum number of checkpoints. Each replaces the log up to its index.
         public var checkpoints = 0
         /// Crashes, each followed by a restart.
         public var crashes = 1
-        /// Messages that arrive and stay in flight.
+        /// The maximum number of duplicated messages. A duplicated message is delivered and also stays in
+        /// flight.
         public var duplicates = 2
         /// The order in which messages arrive.
         public var order = Order.any
         /// Delayed messages, which leave their queue and arrive at any time or never.
         public var delays = 0
-        /// Appends that lose their last entry, as when the host sends fewer entries than requested.
+        /// The maximum number of append messages that lose their last entry, as when a node sends fewer
+        /// entries than its Raft core requested.
         public var shortened = 0
         /// Nodes that move to the far side of a partition. Messages that would cross it are lost until the
         /// node rejoins.
         public var partitions = 0
-        /// Spontaneous node steps taken while undelayed messages are in flight. Nil means no limit.
+        /// The maximum number of steps that nodes start on their own, such as timeouts, while messages that
+        /// are not delayed await delivery. Nil means no limit.
         public var haste: Int?
-        /// Persists that are not durable at once.
+        /// The maximum number of disk writes that do not become durable immediately.
         public var slowPersists = 1
-        /// Events that share a turn with the next event of the same node.
+        /// The maximum number of times that a node handles a further event before flushing its output.
         public var sharedTurns = 0
         /// Peers found unreachable by a leader.
         public var unreachables = 0
-        /// The limit on the total of the nine kinds of fault above.
+        /// The maximum total number of faults: crashes, duplicates, delays, shortened appends, partitions,
+        /// `haste` steps, slow disk writes, `sharedTurns` events and unreachable peers.
         public var faults = 15
         /// The maximum number of entries in one append.
         public var entriesPerAppend = 2
@@ -113,7 +118,9 @@ public enum ModelChecker {
                 sharedTurns, unreachables, faults, delays, haste ?? 0, shortened,
                 partitions,
             ]
-            guard counts.allSatisfy({ (0...15).contains($0) }) else { return "counts must be from 0 to 15" }
+            guard counts.allSatisfy({ (0...15).contains($0) }) else {
+                return "the limits on events and faults must each be from 0 to 15"
+            }
             return nil
         }
     }

@@ -1,4 +1,5 @@
-// Checking is slow, so it runs on its own thread and a signal can interrupt the wait.
+// Checking a history is slow, so it runs on its own thread. The main thread waits, and a signal can interrupt
+// that wait.
 
 import Linearizability
 import Platform

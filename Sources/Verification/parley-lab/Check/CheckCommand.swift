@@ -32,7 +32,7 @@ struct CheckCommand: ParsableCommand {
         let file = try CheckFile(output.out ?? CheckFile.name(at: Clock.wallTime()))
         log(
             "\(plan.clients) clients, \(plan.keys.count) keys under \(plan.keys.prefix), seed "
-                + "\(hex(plan.seed)); the history goes to \(file.path)")
+                + "\(hex(plan.seed)); recording the operations in \(file.path)")
         let (history, isCut) = try record(plan, from: start, signals)
         let failure = file.write(history)
         if let failure { log("cannot write \(file.path): \(failure.reason)") }
@@ -40,7 +40,7 @@ struct CheckCommand: ParsableCommand {
         do {
             try conclude(history, file: failure == nil ? file.path : nil, signals)
         } catch let code as ExitCode {
-            log("the keys under \(plan.keys.prefix) are left as they are")
+            log("the test keys under \(plan.keys.prefix) were not deleted, so that you can inspect them")
             throw code
         }
         guard !target.keep else { return }
@@ -57,8 +57,10 @@ struct CheckCommand: ParsableCommand {
             let ending = try run.runClients(signals: signals) { log($0) }
             for name in run.readEverything() { log("\(name) did not respond to the final read") }
             let tally = run.tally
-            if !tally.refused.isEmpty { log("refused: \(CheckTally.format(tally.refused))") }
-            if !tally.unknown.isEmpty { log("unknown: \(CheckTally.format(tally.unknown))") }
+            if !tally.refused.isEmpty { log("operations refused: \(CheckTally.format(tally.refused))") }
+            if !tally.unknown.isEmpty {
+                log("operations with outcome unknown: \(CheckTally.format(tally.unknown))")
+            }
             return (run.history(from: start), ending == .operations)
         }
     }
@@ -75,7 +77,7 @@ struct CheckCommand: ParsableCommand {
             try BackgroundChecker.check(history, budget: output.steps, signals: signals)
         }
         guard let result else {
-            let index = file.map { "; the history is in \($0)" } ?? ""
+            let index = file.map { "; the recorded operations are in \($0)" } ?? ""
             throw Self.noVerdict("interrupted while checking\(index)")
         }
         let report = CheckReport(
@@ -111,7 +113,7 @@ struct CheckCommand: ParsableCommand {
 
     // MARK: The cluster
 
-    /// Builds the plan from the options and the environment.
+    /// Builds the workload and settings of the check from the options and the environment.
     func plan(_ environment: Environment) throws(CommandFailure) -> CheckPlan {
         let prefix = target.prefix ?? "parley-check/\(hexadecimal(Entropy.seed() >> 32, digits: 8))/"
         return CheckPlan(
@@ -135,7 +137,7 @@ extension CheckPlan {
             throw CheckCommand.noVerdict("\(error)")
         }
         guard page.items.isEmpty else {
-            throw .usage("--prefix: there are keys that begin with \(keys.prefix)")
+            throw .usage("--prefix: there are keys that begin with \(keys.prefix); choose an unused prefix")
         }
         guard let revision = page.revision else {
             throw CheckCommand.noVerdict("the cluster did not report a revision")

@@ -14,10 +14,11 @@ struct CheckKeys: Sendable {
     /// The number of keys in use at a time.
     var count: Int
 
-    /// The number of keys that hold counters. They come last, and the others hold text.
+    /// The number of keys that hold counters. The counter keys come after the other keys, which hold text.
     var counters: Int { count / 4 }
 
-    /// Returns the key generation in use after this many operations have started.
+    /// Returns the generation (the number of the current set of keys) after `operation` operations have
+    /// started.
     func generation(at operation: Int) -> Int { operation / (count * Self.operationsPerKey) }
 
     /// Returns the key prefix of a generation.
@@ -78,7 +79,8 @@ struct CheckClient: Sendable {
 
     // MARK: Operations
 
-    /// Returns the next operation. `operation` is the number that all clients have started so far.
+    /// Returns the client's next operation. `operation` is the total number of operations that all clients
+    /// have started so far.
     mutating func next(at operation: Int) -> HistoryOperation.Action {
         let current = keySet.generation(at: operation)
         if current != generation {
@@ -120,7 +122,8 @@ struct CheckClient: Sendable {
         default:
             guard keySet.counters > 0 else { return .put(keys[text], value: value()) }
             let counter = keys.count - keySet.counters + below(keySet.counters)
-            // Two different amounts let a sum reveal which increments with unknown outcomes took effect.
+            // Increment by either 1 or 100, so that the counter's value reveals which increments with unknown
+            // outcomes took effect.
             return .increment(keys[counter], by: below(4) == 0 ? 100 : 1)
         }
     }

@@ -54,7 +54,7 @@ final class CheckRecord: Sendable {
         var running: Int
         /// Whether clients must stop starting operations.
         var isEnding = false
-        /// Whether the history has been taken, after which results are ignored.
+        /// Whether `take()` has returned the final history. Results that arrive later are ignored.
         var isTaken = false
     }
 

@@ -25,8 +25,8 @@ struct CheckPlan: Sendable {
     var timeout: Instant.TimeAmount
     /// Whether the check is the only writer to the store.
     var isExclusive: Bool
-    /// If not empty, each client uses one endpoint and one of these mixes, so that waiting on one type of
-    /// operation does not distort the measurement of another.
+    /// If not empty, each client uses one endpoint and one of these operation mixes. A client that is blocked
+    /// on one type of operation then does not distort the measurements of another type.
     var dedicatedMixes: [CheckMix] = []
     /// The approximate delay after an operation fails or has an unknown outcome.
     var backoff = Instant.TimeAmount.milliseconds(60)
@@ -96,7 +96,8 @@ private struct CheckThread: Sendable {
             case .failed: break
             case .unknown: process = record.newProcess()
             }
-            // Back off after a failure, because a history of only rejections proves nothing.
+            // Back off after a failure. Otherwise fast rejections would fill the history, and they say
+            // nothing about consistency.
             due = max(due, now + client.pause(about: plan.backoff))
         }
         record.leave()
@@ -171,7 +172,8 @@ struct CheckRun: ~Copyable {
                 if let ending { return ending }
                 ending = isSignalled ? .signal : .time
                 record.end()
-                // Requests in flight have their own timeouts, but a DNS lookup may hang.
+                // Limit the wait for the clients to stop. Their requests time out by themselves, but a DNS
+                // lookup may hang.
                 deadline = now + plan.timeout + .seconds(5)
             }
             if now >= nextLine {
@@ -186,7 +188,8 @@ struct CheckRun: ~Copyable {
         let seconds = (elapsed.milliseconds + 500) / 1000
         let counts = zip(plan.names, tally.byEndpoint).map { "\($0) \($1)" }.joined(separator: ", ")
         return "\(seconds) s: \(tally.begun) operations, \(tally.responded) answered, "
-            + "\(tally.refusedCount) refused, \(tally.unknownCount) unknown; answers of \(counts)"
+            + "\(tally.refusedCount) refused, \(tally.unknownCount) unknown; responses per endpoint: "
+            + "\(counts)"
     }
 
     /// Reads all keys from every endpoint, so that the final state is observed. Returns the endpoints that

@@ -180,7 +180,8 @@ extension ParleyClient.ParleyResponse {
         case (.put(_, _, _?), "precondition_failed"), (.delete(_, _?, _), "precondition_failed"):
             let current = (try? json())?.number("current_revision").map { Revision($0) }
             return .ok(.rejected(.condition(current.map { .revision($0) } ?? .absent)))
-        // A check's sums are far from overflowing.
+        // The check's counters never come near overflow, so `invalid` can only mean that the value is not an
+        // integer.
         case (.increment, "invalid"): return .ok(.rejected(.notAnInteger))
         default: return nil
         }

@@ -36,8 +36,8 @@ struct DrillCommand: ParsableCommand {
         let plan = plan(cluster)
         let start = try plan.startRevision(&client)
         printLine(
-            "\(options.drill.rawValue): \(options.drill.summary)\(length). "
-                + "\(plan.clients) clients write and read through \(cluster.nodes.count) nodes meanwhile.")
+            "\(options.drill.rawValue): \(options.drill.summary)\(length). During the drill, "
+                + "\(plan.clients) clients write and read through \(cluster.nodes.count) nodes.")
         let log = DrillLog { [options] in Self.printLine($0, options) }
         let (history, end) = try runWithFault(cluster, plan, log, signals, from: start)
         let timeline = log.all
@@ -114,7 +114,8 @@ struct DrillCommand: ParsableCommand {
         case .linearizable:
             guard report.hasRecovered else { throw CheckCommand.noVerdict("not every node has recovered") }
         case .violation:
-            printLine("the keys under \(plan.keys.prefix) are left as they are")
+            printLine(
+                "the test keys under \(plan.keys.prefix) were not deleted, so that you can inspect them")
             throw ExitCode(ExitStatus.failure.rawValue)
         case .undecided(let doubt): throw CheckCommand.noVerdict("\(doubt)")
         }

@@ -9,7 +9,7 @@ import Platform
 import Primitives
 import Synchronization
 
-/// The timeline of a drill. Times use the history's clock, in nanoseconds.
+/// The timeline of a drill. Times are in nanoseconds, on the same clock as the recorded client operations.
 final class DrillLog: Sendable {
     struct Event: Sendable {
         var time: Int64
@@ -140,7 +140,8 @@ struct DrillConductor: Sendable {
                 }
                 failure = "\(name) does not answer"
             case .heal:
-                // Without an id the fault may still be active, so delete all faults; there are no others.
+                // If the fault's id is unknown, the fault may still have been injected, so delete all faults.
+                // The drill checked beforehand that no others were active.
                 var call = ParleyRequest(
                     "DELETE", "/faults" + (id.map { "/" + percentEncoded(Array($0.utf8)) } ?? ""))
                 call.isIdempotent = true

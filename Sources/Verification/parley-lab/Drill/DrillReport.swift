@@ -60,7 +60,8 @@ struct DrillReport: Sendable {
     private(set) var baseline: Int64 = 0
     var check: CheckReport
 
-    /// Measures the gaps in the history. `known` is each node's name in the history.
+    /// Measures the gaps between responses in the recorded operations. `known` is the name under which each
+    /// node appears in those records.
     init(
         drill: String, span: Instant.TimeAmount, log: DrillLog.Contents,
         nodes: [(name: String, known: String)],
@@ -102,7 +103,7 @@ struct DrillReport: Sendable {
                 + row.gaps.map { "\($0.milliseconds) ms" + ($0.hasRecovered ? "" : ", not recovered") }
         }
         var text = "\n" + Terminal.table([head] + lines)
-        text += "Before the drill it was \(baseline) ms at most.\n"
+        text += "Before the fault, the longest time without a response was \(baseline) ms.\n"
         text += "\nverdict: \(CheckReport.name(check.verdicts.verdict))"
         text += " (\(check.history.operations.count) operations)\n"
         if let file = check.file { text += "history: \(file)\n" }

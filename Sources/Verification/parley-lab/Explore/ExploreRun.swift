@@ -127,7 +127,7 @@ struct ExploreRun: ~Copyable {
             if let core = worker.core {
                 trace = ModelChecker.trace(scope.bounds, to: core.state, step: core.step)
             }
-            report(scope, "the process stopped: \(summary)", trace)
+            report(scope, "the worker process stopped unexpectedly: \(summary)", trace)
         }
     }
 
@@ -135,7 +135,8 @@ struct ExploreRun: ~Copyable {
         if Terminal.isInteractive { Terminal.write("\r\u{1b}[K", to: STDOUT_FILENO) }
         Terminal.line("\(scope.name): \(text)")
         for line in trace { Terminal.line("  " + line) }
-        Terminal.line("  again: parley explore --scope \(scope.name) " + arguments.joined(separator: " "))
+        Terminal.line(
+            "  run it again: parley explore --scope \(scope.name) " + arguments.joined(separator: " "))
         Terminal.line()
     }
 
@@ -168,7 +169,7 @@ struct ExploreRun: ~Copyable {
         var parts: [String] = []
         for worker in workers {
             guard let worker, let progress = worker.progress else { continue }
-            parts.append("\(scopes[worker.scope].name): \(progress.states) to depth \(progress.depth)")
+            parts.append("\(scopes[worker.scope].name): \(progress.states) states to depth \(progress.depth)")
         }
         let line = parts.joined(separator: "; ")
         Terminal.write(isInteractive ? "\r\u{1b}[K" + line : line + "\n", to: STDOUT_FILENO)

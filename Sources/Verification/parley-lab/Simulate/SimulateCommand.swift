@@ -54,7 +54,7 @@ struct SimulateCommand: ParsableCommand {
         guard let name = clusters.plant else { return }
         #if PARLEY_PLANTED
             guard let bug = PlantedBug.allCases.first(where: { "\($0)" == name }) else {
-                throw .usage("--plant: there is no bug \(name)")
+                throw .usage("--plant: there is no bug named \(name)")
             }
             PlantedBug.planted = bug
         #else
@@ -64,7 +64,7 @@ struct SimulateCommand: ParsableCommand {
 }
 
 extension Profile {
-    /// Returns nil for `lifecycle`, which has its own engine.
+    /// Converts a profile name. Returns nil for `lifecycle`, which runs on a separate simulation engine.
     init?(_ name: ProfileName) {
         switch name {
         case .lite: self = .lite
@@ -85,7 +85,8 @@ struct SimulateTrial {
     var reduction: Reduction
     var plant: String?
 
-    /// Nil for the lifecycle profile, which also has no plan.
+    /// The simulation profile, or nil for `lifecycle`, which runs on a separate engine and has no `Plan`
+    /// either.
     var profile: Profile? { Profile(name) }
 
     func plan(_ seed: UInt64) -> Plan? {

@@ -1,5 +1,5 @@
-// Runs many seeds across worker processes. The parent assigns batches, collects statistics and reports
-// failures.
+// Runs many seeds across worker processes. The parent process assigns ranges of seeds, collects statistics
+// and reports failures.
 
 import CLISupport
 import Commands
@@ -132,7 +132,7 @@ struct SimulateMany: ~Copyable {
             fail(Failure(seed: seed, invariant: "trap", details: summary, at: nil))
         }
         guard !isStopping, !worker.numbers.isEmpty else { return }
-        // Start a new worker for the rest of the batch.
+        // Start a new worker for the seeds that the dead worker had not started.
         workers[slot] = try? self.worker(worker.numbers, slot)
     }
 
@@ -180,7 +180,7 @@ struct SimulateMany: ~Copyable {
         let isInteractive = Terminal.isInteractive
         guard now - shownAt > (isInteractive ? .milliseconds(500) : .seconds(60)) else { return }
         shownAt = now
-        let line = "\(total.runs) seeds, \(rate) a minute, \(failures.count) failed"
+        let line = "\(total.runs) seeds, \(rate) per minute, \(failures.count) failed"
         Terminal.write(isInteractive ? "\r\u{1b}[K" + line : line + "\n", to: 1)
     }
 
@@ -208,7 +208,9 @@ struct SimulateMany: ~Copyable {
             let again = found.map { "\($0)" } ?? "nothing"
             fail(
                 Failure(
-                    seed: seed, invariant: "determinism", details: "hash \(hash), then \(again)", at: nil))
+                    seed: seed, invariant: "determinism",
+                    details: "two runs of this seed produced different trace hashes: \(hash) and \(again)",
+                    at: nil))
         }
     }
 
@@ -244,7 +246,7 @@ struct SimulateMany: ~Copyable {
         guard showsMarks else { return true }
         let rare = marks.shortfall(in: profile)
         for mark in rare {
-            Terminal.line("failed: rare state \(mark) seen \(marks[mark]) times in \(marks.total) runs")
+            Terminal.line("failed: rare state \(mark) seen only \(marks[mark]) times in \(marks.total) runs")
         }
         return rare.isEmpty
     }

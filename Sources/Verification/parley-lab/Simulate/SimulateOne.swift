@@ -87,7 +87,7 @@ struct SimulateReport {
             for line in smaller.plan(seed)?.description ?? [] { Terminal.line("  " + line) }
         }
         Terminal.line()
-        Terminal.line("its last steps:")
+        Terminal.line("the last steps of that run:")
         for line in TraceLines.legend where trial.profile != nil { Terminal.line("  " + line) }
         for line in Self.lastLines(smaller, seed) { Terminal.line("  " + line) }
     }

@@ -86,7 +86,7 @@ package struct LeaveBarrier: AuthorizedAction {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("barrier", &barrier, .name.required)
-        try f("member", &member, .name.required, "the party's unique name")
+        try f("member", &member, .name.required, "a name that is unique among the parties of the barrier")
         try f("wait", &wait, .duration(0...Limits.queueMilliseconds))
     }
 

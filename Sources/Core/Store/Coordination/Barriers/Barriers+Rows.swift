@@ -1,6 +1,7 @@
 import Primitives
 
-// Barrier rows and their updates. Work on all members of a generation is bounded by the number of parties.
+// Stores and updates barriers. An operation on all members of one generation touches at most as many rows as
+// the barrier has parties.
 
 extension RowKey {
     static func members(_ barrier: String, _ generation: UInt64) -> RowKey {
@@ -79,7 +80,8 @@ extension Coordination {
         notifications.append(.settled(request, .done(AnyResult(outcome))))
     }
 
-    /// Removes a member. Its request must already be complete.
+    /// Removes a member from a barrier. The member's waiting request, if any, must already have been
+    /// completed.
     private mutating func remove(_ member: BarrierMember, of barrier: Barrier, _ generation: UInt64) {
         let key = RowKey.member(barrier.name, generation, member.name)
         if let lease = member.lease { detachHold(key, of: lease) }
@@ -297,7 +299,8 @@ extension Coordination {
         return true
     }
 
-    /// Handles the end of a member's lease. The hold has already been detached from the lease.
+    /// Handles the expiry or revocation of a barrier member's lease. The member has already been detached
+    /// from the lease.
     mutating func endBarrierHold(_ row: RowKey) {
         let (name, generation, member) = row.barrierMember
         guard var barrier = barrier(name), var found = self.member(member, of: barrier, generation) else {

@@ -25,7 +25,7 @@ package struct BarrierSettings: FieldCodable, Equatable {
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f(
             "parties", &parties, .number(1...Int64(Limits.parties)).required,
-            "the number of parties that must arrive")
+            "the number of parties that must arrive before the barrier releases them")
         try f("ttl", &timeToLive, .duration(1...Limits.queueMilliseconds))
         try f("generations", &generations)
     }
@@ -39,16 +39,16 @@ package struct Arrival: FieldCodable, Equatable {
     package var wait: Int64 = 0
     /// If this lease ends before all parties have arrived, the barrier breaks.
     package var lease: String?
-    /// The generation to arrive in. Nil means the last released one if the party has not yet been notified of
-    /// the release, and otherwise the current one.
+    /// The barrier generation to arrive in. Nil normally means the current generation. If the party has not
+    /// yet been notified that its previous generation was released, nil means that generation.
     package var generation: UInt64?
-    /// The expected number of parties. A missing barrier is created with it, and a mismatch is rejected. Zero
-    /// accepts any number.
+    /// The expected number of parties. If the barrier does not exist, it is created with this number. If it
+    /// has a different number, the arrival is rejected. Zero accepts any number.
     package var parties = 0
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f("member", &member, .name.required, "the party's unique name")
+        try f("member", &member, .name.required, "a name that is unique among the parties of the barrier")
         try f("wait", &wait, .duration(0...Limits.queueMilliseconds))
         try f("lease", &lease, .lease)
         try f("generation", &generation, .number(1...(1 << 53)))
@@ -130,11 +130,11 @@ package struct Barrier: FieldCodable, Equatable {
     package internal(set) var released: UInt64 = 0
     /// The number of parties in the last released generation.
     package internal(set) var releasedParties = 0
-    /// The number of those parties that have left.
+    /// The number of parties of the last released generation that have left.
     package internal(set) var left = 0
     /// The reason that the current generation broke, or nil if it is intact.
     package internal(set) var broken: BarrierBreak.Cause?
-    /// The log time at which the barrier was created.
+    /// The time at which the barrier was created, taken from the leader's timestamp on the log entry.
     package internal(set) var createdAt = WallTime(milliseconds: 0)
     /// The time-to-live timer, or zero if there is none.
     var timer: UInt64 = 0
@@ -163,7 +163,7 @@ package struct Barrier: FieldCodable, Equatable {
 /// A party in a generation.
 package struct BarrierMember: FieldCodable, Equatable {
     package internal(set) var name = ""
-    /// The log time of the arrival.
+    /// The time of the arrival, taken from the leader's timestamp on the log entry.
     package internal(set) var since = WallTime(milliseconds: 0)
     /// The 1-based arrival position. Zero until the generation is released.
     package internal(set) var index = 0
@@ -179,7 +179,7 @@ package struct BarrierMember: FieldCodable, Equatable {
     var isNotified = false
     /// The waiting request.
     var request: RequestID?
-    /// The timer of that wait, or zero if there is none.
+    /// The timer that ends the member's waiting request, or zero if there is none.
     var timer: UInt64 = 0
     package init() {}
 

@@ -1,6 +1,6 @@
-// The group actions. Each returns a `GroupOutcome`. A join or leave marks the group, and it is rebalanced
-// once before the command ends, however many members changed. A member always leaves by having its lease
-// ended.
+// The actions on groups. Each returns a `GroupOutcome`. A join or leave marks the group for rebalancing,
+// which runs once at the end of the command, however many members changed. A member is always removed by
+// ending its lease.
 
 package import Primitives
 
@@ -15,7 +15,7 @@ enum GroupActions {
 package struct PutGroup: AuthorizedAction {
     package static let code = ActionCode(12, 1), consumesSpace = true
     package var group = "", partitions: Int?, strategy: GroupStrategy?
-    /// In milliseconds.
+    /// The time that a member has to release revoked partitions, in milliseconds.
     package var revocationTimeout: Int64?
     package init() {}
 
@@ -63,7 +63,7 @@ package struct PutGroup: AuthorizedAction {
 package struct JoinGroup: AuthorizedAction {
     package static let code = ActionCode(12, 2)
     package var group = "", worker = ""
-    /// In milliseconds.
+    /// The time to live of the member's lease, in milliseconds.
     package var timeToLive: Int64 = 30_000
     package init() {}
 
@@ -105,9 +105,10 @@ package struct JoinGroup: AuthorizedAction {
     }
 }
 
-/// Joins as one particular process, which the member's lease identifies. Without a lease the process is a new
-/// one: it replaces a member of its name, whose lease ends and whose tokens become stale (like Kafka's static
-/// membership, KIP-345). With a lease it only renews, so a fenced process cannot take the name back.
+/// Joins a group as one particular process, identified by the member's lease. A request without a lease comes
+/// from a new process and replaces any member with the same name: the old member's lease ends and its fencing
+/// tokens become stale (like Kafka's static membership, KIP-345). A request with a lease only renews the
+/// membership, so a replaced process cannot take the name back.
 package struct ClaimMembership: AuthorizedAction {
     package static let code = ActionCode(120, 1), endsLeases = true, minLevel = FormatLevel.memberFencing
     /// The group, the worker and its time to live.
@@ -129,7 +130,8 @@ package struct ClaimMembership: AuthorizedAction {
             }
         } else if let member = state.groupMember(join.worker, of: join.group) {
             _ = state.endLeases([member.lease])
-            // One rebalance for both changes, so that the partitions stay with the name.
+            // Rebalance only once for the removal and the join, so that the new member inherits the old
+            // member's partitions.
             state.coordination.groupsToRebalance.remove(join.group)
             return join.addMember(to: &state)
         }

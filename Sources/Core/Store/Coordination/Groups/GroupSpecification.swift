@@ -37,16 +37,26 @@ public enum GroupMemberCause: String, SpecifiedCause {
     public var condition: String {
         switch self {
         case .joined:
-            "the worker joined: it gets unowned partitions at once, and others when their owners release them"
-        case .told: "some of its partitions were reassigned: its new generation does not include them"
+            """
+            the worker joined the group: it gets unowned partitions at once, and other partitions when their \
+            owners release them
+            """
+        case .told: "a rebalance assigned some of the member's partitions to other members"
         case .acknowledged:
             """
             the member acknowledged the current generation: the revoked partitions passed to their next \
             owners
             """
-        case .spared: "the next owner left or was assigned other partitions: the member keeps its own"
+        case .spared:
+            """
+            the revoked partitions' next owner left or was assigned other partitions, so the member keeps \
+            them
+            """
         case .gone:
-            "its lease ended: the member left, stopped renewing, or did not release partitions in time"
+            """
+            the member's lease ended: the member left, stopped renewing, or did not release partitions in \
+            time
+            """
         }
     }
 

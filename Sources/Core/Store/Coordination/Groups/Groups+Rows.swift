@@ -68,7 +68,8 @@ extension Coordination {
     }
 
     /// Distributes a group's partitions among its current members. `fromScratch` treats every member as new.
-    /// Unowned partitions are assigned at once; those of a live member are revoked first.
+    /// Unowned partitions are assigned at once. A partition that a live member owns is first revoked from
+    /// that member.
     mutating func rebalance(_ name: String, fromScratch: Bool = false) {
         guard let group = group(name) else { return }
         var plan = Rebalance(group, members(of: name), assignments(of: name))

@@ -55,8 +55,9 @@ struct PartitionAssignor {
         return bits ^ bits >> 31
     }
 
-    /// Members keep their partitions up to their quota, and the rest go to members below theirs. The quotas
-    /// that are larger by one go to the members with the most partitions, which minimises movement.
+    /// Each member keeps its partitions up to its even share, and the remaining partitions go to members
+    /// below their share. If the partitions do not divide evenly, the members that already have the most get
+    /// one extra, which minimises movement.
     private func sticky() -> [Int] {
         var counts = [Int](repeating: 0, count: members.count)
         for member in targets { if let member { counts[member] += 1 } }
@@ -73,8 +74,8 @@ struct PartitionAssignor {
                 quota[member] -= 1
             }
         }
-        // Keep partitions that are already in place, then those in transit, then those that can stay with
-        // their owner.
+        // First keep partitions that are already with their assigned member, then those that are moving to
+        // it, then those that can stay with their current owner.
         settle { targets[$0] == owners[$0] ? targets[$0] : nil }
         settle { targets[$0] }
         settle { owners[$0] }

@@ -160,7 +160,7 @@ package struct CompletePart: ClaimedPartAction {
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
-        // A client retries after a lost response. The first result stays.
+        // This is a retry after a lost response, so keep the result that was already stored.
         if state.coordination.part(number, of: id)?.result?.token == token, state.job(id) != nil {
             return .done(id, part: number)
         }
@@ -210,7 +210,8 @@ package struct FailPart: ClaimedPartAction {
             state.coordination.failIfExhausted(&job, number, part, isTimeout: false, reason: reason, at: time)
         }
         let left = job.maximumAttempts - min(part.failures, job.maximumAttempts)
-        // A job that still runs with no attempts left has another claim on this part, which may succeed.
+        // If the job is still running although the part has no attempts left, another worker is still working
+        // on the part. Report one attempt left, because zero means that the job failed.
         return .failed(id, part: number, attemptsLeft: job.isRunning ? max(left, 1) : 0)
     }
 }

@@ -18,8 +18,11 @@ public enum PartState: String, SpecifiedState {
         switch self {
         case .open: "the part can be claimed"
         case .claimed:
-            "one worker holds a claim until it times out, with a fencing token greater than all earlier ones"
-        case .doubled: "a second worker also holds a claim: the first result wins"
+            """
+            one worker has claimed the part until the claim times out; its fencing token is greater than all \
+            earlier ones
+            """
+        case .doubled: "two workers have claimed the part; the first result that is submitted is kept"
         case .done: "the part has its final result and is never claimed again"
         }
     }
@@ -41,13 +44,14 @@ public enum PartCause: String, SpecifiedCause {
     /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .claimed: "a worker requested a part, and this was the first open one"
+        case .claimed: "a worker requested work, and this was the job's first available part"
         case .backedUp:
-            "a worker requested a part while none was open, and this one had the oldest overdue claim"
-        case .completed: "a claim's holder submitted a valid result; the other claims end"
-        case .failed: "a claim's holder reported a failure"
-        case .timedOut: "a claim timed out on the leader's clock"
-        case .released: "a claim's holder released it: the attempt does not count"
+            "a worker requested work while no part was available, and this part had the oldest overdue claim"
+        case .completed:
+            "a worker that claimed the part submitted a valid result; other claims on the part end"
+        case .failed: "a worker that claimed the part reported a failure"
+        case .timedOut: "a worker's claim on the part timed out on the leader's clock"
+        case .released: "a worker released its claim on the part; this does not count as a failed attempt"
         case .withdrawn: "the claim request was abandoned before the client received the response"
         }
     }

@@ -165,7 +165,7 @@ struct JobCounts: BinaryCodable, Equatable, Sendable {
     var running: UInt64 = 0
     /// The number of finished jobs that are still stored.
     var finished: UInt64 = 0
-    /// The total size of those jobs in bytes.
+    /// The total size in bytes of the finished jobs that are still stored.
     var finishedBytes: UInt64 = 0
     /// A counter that advances several times per retention period of finished jobs.
     var tick: UInt64 = 0
@@ -174,7 +174,8 @@ struct JobCounts: BinaryCodable, Equatable, Sendable {
     /// The timer that continues removing finished jobs, or zero if there is none.
     var dropTimer: UInt64 = 0
 
-    /// The approximate memory of finished jobs. Each has two rows besides those of its parts.
+    /// The approximate memory that finished jobs use, in bytes. Each job has two rows in addition to the rows
+    /// of its parts.
     var finishedMemory: Int { Int(finishedBytes) + Int(finished) * 2 * (RowFootprint.rowOverhead + 48) }
 
     init() {}
@@ -196,7 +197,7 @@ struct JobCounts: BinaryCodable, Equatable, Sendable {
 /// An entry in the index of finished jobs.
 struct FinishedJob: BinaryCodable, Equatable, Sendable {
     var job: UInt64
-    /// The tick at which the job finished.
+    /// The value of `JobCounts.tick` when the job finished.
     var tick: UInt64
 
     init(job: UInt64, tick: UInt64) { (self.job, self.tick) = (job, tick) }

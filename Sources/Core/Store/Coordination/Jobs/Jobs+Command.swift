@@ -56,8 +56,8 @@ extension Keyspace {
         return jobs
     }
 
-    /// Returns whether a claim would complete now, either with a part or because the job is finished or
-    /// missing.
+    /// Returns whether a request to claim a part would return without waiting: a part is available, or the
+    /// job is finished or does not exist.
     public func hasPart(of id: JobID, for worker: String) -> Bool {
         guard let job = coordination.job(id), job.isRunning else { return true }
         return coordination.hasPart(of: job, for: worker)

@@ -1,7 +1,7 @@
 import Primitives
 
-// Job rows and their updates. Parts that were never claimed have no row; the job's row stores the number of
-// the first one. A claim or a result therefore touches only a few rows, whatever the job's size.
+// Stores and updates jobs. A part that was never claimed has no row; instead, the job's row stores the number
+// of the first such part. A claim or a result therefore touches only a few rows, whatever the job's size.
 
 /// A worker's time-limited claim on a part.
 struct PartClaim: Equatable, Sendable {
@@ -54,7 +54,7 @@ extension RowKey {
         soleClaims(id).followed(by: claim.token).followed(by: UInt64(part))
     }
 
-    /// The token in a key of that index.
+    /// The fencing token in a key of the `soleClaims` index.
     fileprivate var soleToken: UInt64 { bytes.dropLast(8).suffix(8).reduce(0) { $0 << 8 | UInt64($1) } }
 
 }
@@ -113,7 +113,8 @@ extension Coordination {
 
     // MARK: - Claims
 
-    /// Claims a part. It prefers an untried part, then a requeued one, then another worker's straggler.
+    /// Claims a part for a worker. Prefers a part that was never claimed, then a requeued part, then a part
+    /// that another worker has held for too long.
     mutating func claimPart(
         of job: inout JobRecord, for worker: String, id request: RequestID, at time: WallTime
     ) -> ClaimedPart? {
@@ -177,8 +178,8 @@ extension Coordination {
         return found
     }
 
-    /// Starts the timer that makes recent claims eligible for a backup worker. One timer serves the whole
-    /// job: when it expires, all claims made before it started are overdue.
+    /// Starts the timer after which a claimed part may also be given to a second worker. One timer serves the
+    /// whole job: when the timer expires, all claims made before it started count as overdue.
     private mutating func startBackupTimer(_ job: inout JobRecord) {
         guard job.isRunning, job.backupTimer == 0 else { return }
         let old = RowKey.soleClaims(job.id).followed(by: job.overdueToken).followed(by: .max)
@@ -232,7 +233,8 @@ extension Coordination {
 
     // MARK: - Completion
 
-    /// Records a part's result. Other claimants find out with their next request.
+    /// Records a part's result. Any other worker that claimed the part learns of the result with its next
+    /// request.
     mutating func complete(
         _ index: Int, on number: UInt32, _ part: inout JobPart, of job: inout JobRecord, _ kind: ResultKind,
         _ result: [UInt8], at time: WallTime
@@ -286,7 +288,7 @@ extension Coordination {
     }
 
     /// Removes finished jobs that exceed the count, size or age limit. Each call removes a bounded number of
-    /// rows: first the job's own, then those of its parts.
+    /// rows: first a job's own row, then the rows of its parts.
     mutating func pruneFinishedJobs() {
         var remaining = Limits.sweepCount
         while remaining > 0 {

@@ -199,28 +199,30 @@ public struct JobRecord: Sendable, Equatable {
     public let backupAfter: Int64
     /// The job fails after this many failed attempts of one part.
     public let maximumAttempts: UInt32
-    /// The log time at which the job started.
+    /// The time at which the job started, taken from the leader's timestamp on the log entry.
     public let createdAt: WallTime
     /// The job's status.
     public internal(set) var status = Status.running
-    /// The log time at which the job finished.
+    /// The time at which the job finished, taken from the leader's timestamp on the log entry.
     public internal(set) var finishedAt: WallTime?
     /// The number of completed parts.
     public internal(set) var done: UInt32 = 0
 
-    /// This part and all later ones have never been claimed.
+    /// The number of the first part that has never been claimed. No later part has been claimed either.
     var next: UInt32 = 0
-    /// The number of earlier parts that were requeued.
+    /// The number of parts that were requeued after a claim and wait to be claimed again.
     var returned: UInt32 = 0
     /// The size of the payloads and results, plus a fixed overhead per part.
     var byteCount: UInt64 = 0
     /// The JSON type of the first result.
     var firstKind: ResultKind?
-    /// The timer that runs while some claim is too recent for a backup worker, or zero if there is none.
+    /// The timer that runs while some claim is too recent for its part to be given to a second worker, or
+    /// zero if there is none.
     var backupTimer: UInt64 = 0
-    /// When that timer expires, all claims with tokens up to this one become overdue.
+    /// When `backupTimer` expires, all claims with fencing tokens up to this value become overdue.
     var backupMark: UInt64 = 0
-    /// All claims with tokens up to this one are overdue and eligible for a backup worker.
+    /// All claims with fencing tokens up to this value are overdue, so their parts may be given to a second
+    /// worker.
     var overdueToken: UInt64 = 0
 
     /// The number of parts that can be claimed.
@@ -237,7 +239,7 @@ public enum JobOutcome: Sendable, Equatable {
     case started(JobID, parts: UInt32)
     /// The claimed part, or nil if no part is open or overdue.
     case claimed(ClaimedPart?)
-    /// The claim was extended until `deadline`, in log time.
+    /// The claim was extended until `deadline`, which is computed from the leader's timestamp.
     case extended(JobID, part: UInt32, deadline: WallTime)
     /// The part was completed with the caller's result.
     case done(JobID, part: UInt32)
@@ -272,7 +274,7 @@ public struct ClaimedPart: Sendable, Equatable {
     public let maximumAttempts: UInt32
     /// Whether another worker has also claimed the part.
     public let isBackup: Bool
-    /// The log time at which the claim expires unless it is extended.
+    /// The time, computed from the leader's timestamp, at which the claim expires unless it is extended.
     public let deadline: WallTime
     /// How long the claim lasts after each heartbeat, in milliseconds.
     public let timeout: Int64
@@ -302,9 +304,9 @@ public enum JobRejection: Sendable, Equatable {
 enum JobTimer: Equatable, Sendable {
     /// A claim times out.
     case claim(UInt64, part: UInt32, token: UInt64)
-    /// A job's claims become eligible for backup workers.
+    /// A job's claims become overdue, so their parts may be given to a second worker.
     case backup(UInt64)
-    /// One tick of the retention period of finished jobs has passed.
+    /// The periodic timer that ages finished jobs expires.
     case tick
     /// Continues removing finished jobs where the previous command stopped.
     case drop

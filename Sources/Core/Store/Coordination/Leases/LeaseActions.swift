@@ -32,7 +32,8 @@ package struct GrantLease: LeaseAction {
         [permission(for: authorizer)]
     }
 
-    /// Permission to acquire a lock or the like includes a lease with a generated id, unless that is denied.
+    /// Returns the permission needed to create this lease. A user that may acquire locks or similar resources
+    /// may also create a lease with a generated id, unless a deny rule forbids it.
     func permission(for authorizer: Authorizer) -> RequiredPermission {
         guard terms.id == nil, authorizer.checksOwners, !authorizer.allows(permission),
             authorizer.permissions?.denies(permission.permission, permission.kind, Lease.generatedPrefix)
@@ -94,7 +95,7 @@ package struct RenewLease: LeaseAction {
     }
 }
 
-/// Ends a lease now, together with its keys and holds.
+/// Revokes a lease immediately, which also ends the keys, locks and other resources attached to it.
 package struct RevokeLease: LeaseAction {
     package static let code = ActionCode(2, 3), endsLeases = true
     package var id = ""

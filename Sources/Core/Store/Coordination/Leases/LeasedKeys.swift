@@ -1,11 +1,12 @@
 import Primitives
 
-// Keys attached to leases. Each has an index row by which its lease finds it. A very large deletion leaves
-// those rows to an incremental sweep, so a row is valid only while its key still names the same lease.
+// Keys attached to leases. Each such key has an index row, which is used to find a lease's keys. After a very
+// large deletion, the index rows are removed incrementally, so an index row is valid only while its key is
+// still attached to the same lease.
 
 extension Limits {
-    /// A range deletion with more leased keys than this leaves their index rows to a sweep. The replicated
-    /// state depends on this value.
+    /// If a range deletion removes more leased keys than this, their index rows are removed incrementally by
+    /// later commands. Changing this value would make replicas diverge.
     static let maxEagerDetachCount = 1_024
 }
 
@@ -28,7 +29,8 @@ extension Keyspace {
         unsafe forEachVersion(ofLease: id) { unsafe body(Row($0)) }
     }
 
-    /// Like `forEachKey`, but with unretained records, which are valid only while they are current.
+    /// Like `forEachKey`, but passes unretained records. Each is valid only while it is its key's current
+    /// version.
     private func forEachVersion(ofLease id: String, _ body: (Unmanaged<Record>) -> Bool) {
         var cursor = unsafe SortedMap<ByKey>.Cursor(current)
         coordination.forEachRecord(RowKey(.leasedKey, id)) { row in
@@ -49,7 +51,7 @@ extension Keyspace {
         ofRow row: UnsafeRawBufferPointer
     ) -> (lease: UnsafeRawBufferPointer, key: UnsafeRawBufferPointer) {
         guard let end = unsafe row.firstIndex(of: 0) else {
-            preconditionFailure("a leased-key row has no lease id")
+            preconditionFailure("a row in the index of keys attached to leases has no lease id")
         }
         return unsafe (.init(rebasing: row[1..<end]), .init(rebasing: row[(end + 1)...]))
     }
@@ -63,7 +65,8 @@ extension Keyspace {
         endIfUnused(id)
     }
 
-    /// Detaches the keys of a range deletion. `leased` is the number of them that had a lease.
+    /// Detaches the keys of a range deletion from their leases. `leased` is the number of deleted keys that
+    /// had a lease.
     mutating func detach(_ deleted: [DeletedRecords], leased: Int) {
         guard leased <= Limits.maxEagerDetachCount || agreedLevel < .sweptLeases else {
             _ = coordination.arm(.sweep(after: RowKey(.leasedKey)), milliseconds: 1)

@@ -1,8 +1,8 @@
 public import Primitives
 
 // Leases (Gray and Cheriton, "Leases: an efficient fault-tolerant mechanism for distributed file cache
-// consistency", 1989) expire unless they are renewed. The keys and holds attached to a lease end with it, all
-// at one revision.
+// consistency", 1989) expire unless they are renewed. Keys and holds (a client's possession of a lock or a
+// similar resource) can be attached to a lease. They end with the lease, all at one revision.
 
 /// The parameters of a lease.
 public struct LeaseSettings: Sendable, Equatable {
@@ -51,9 +51,10 @@ public struct Lease: Sendable, Equatable {
     public internal(set) var timer: UInt64
     /// The store's revision when the lease was granted.
     public internal(set) var grantedRevision: Revision
-    /// The log time at which the lease was granted.
+    /// The time at which the lease was granted, taken from the leader's timestamp on the log entry.
     public internal(set) var grantedAt: WallTime
-    /// Whether the lease was created implicitly for one key or hold, and ends with it.
+    /// Whether the lease was created implicitly for one key or held resource, such as a lock, and ends with
+    /// that key or resource.
     public internal(set) var isPrivate: Bool
 }
 
@@ -63,7 +64,8 @@ public enum LeaseOutcome: Sendable, Equatable {
     case granted(Lease)
     /// The lease was renewed.
     case renewed(Lease)
-    /// The lease was revoked at this revision, with this many keys and holds.
+    /// The lease was revoked at this revision. `keys` and `holds` count the keys and the held resources, such
+    /// as locks, that were attached to it.
     case revoked(keys: Int, holds: Int, revision: Revision)
 }
 
@@ -98,7 +100,7 @@ extension Keyspace {
         coordination.resources(.lease, after: cursor, limit: limit)
     }
 
-    /// Returns the row keys of the holds attached to a lease.
+    /// Returns the row keys of the resources, such as locks, that are held under a lease.
     func holds(ofLease id: String, limit: Int = .max) -> [RowKey] {
         let prefix = RowKey(.leasedHold, id)
         return coordination.keys(prefix, limit: limit).map {
@@ -174,13 +176,14 @@ extension Keyspace {
 }
 
 extension Coordination {
-    /// Attaches a hold to a lease, which must exist.
+    /// Attaches a held resource, such as a lock, to a lease. The lease must exist.
     mutating func attachHold(_ row: RowKey, under id: String) { set(RowKey(.leasedHold, id, row.bytes)) }
 
-    /// Detaches a released hold from its lease.
+    /// Detaches a released resource, such as a lock, from its lease.
     mutating func detachHold(_ row: RowKey, of id: String) { remove(RowKey(.leasedHold, id, row.bytes)) }
 
-    /// Ends a hold because its lease has ended. The hold's row still exists.
+    /// Releases a held resource, such as a lock, because its lease has ended. The holder's row still exists
+    /// when this is called.
     mutating func endHold(_ row: RowKey, delay: Int64, at time: WallTime) {
         switch row.kind {
         case .barrierMember: endBarrierHold(row)
@@ -188,7 +191,9 @@ extension Coordination {
         case .worker: endWorker(row, at: time)
         case .participant: removeParticipant(row)
         case .groupMember: removeGroupMember(row)
-        default: preconditionFailure("the row is not a hold under a lease: \(row)")
+        default:
+            preconditionFailure(
+                "expected the row of a resource held under a lease, such as a lock, but got row \(row)")
         }
     }
 }

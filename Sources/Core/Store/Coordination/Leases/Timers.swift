@@ -10,7 +10,7 @@ public import Primitives
 enum TimerTarget: Equatable, Sendable {
     /// The lease with this id expires.
     case lease(String)
-    /// Continues the sweep for stale leased-key rows after this one.
+    /// Continues removing stale rows from the index of leased keys, starting after the given row.
     case sweep(after: RowKey)
     /// The lock waiter in this row times out.
     case lockWait(RowKey)
@@ -95,8 +95,8 @@ public enum TimerCommand: Sendable, Equatable {
     case fire(term: Term, [UInt64])
     /// Records the remaining time of these timers, so that a later leader can resume them.
     case elapsed(term: Term, [RemainingTime])
-    /// Sets the log time back to the clock of this term's leader. Requires ``FormatLevel/timeTurnsBack`` on
-    /// all members.
+    /// Sets the state machine's time (the latest timestamp in the log) back to the clock of this term's
+    /// leader. Requires ``FormatLevel/timeTurnsBack`` on all members.
     case rewind(term: Term, to: WallTime)
 
     /// The remaining time of one timer.
@@ -139,7 +139,7 @@ extension Coordination {
         return timer.target
     }
 
-    /// Records the remaining time of running timers. It never increases.
+    /// Records the remaining time of running timers. A timer's recorded remaining time never increases.
     mutating func recordRemaining(_ remaining: [TimerCommand.RemainingTime]) {
         for remaining in remaining {
             let key = RowKey(.timer, remaining.number)

@@ -27,8 +27,8 @@ extension Keyspace {
         coordination.keys(lock.holds, limit: 1).first?.lastNumber
     }
 
-    /// Returns up to `limit` holds of a lease that the reader may see: locks, then elections, then
-    /// semaphores, each in name order.
+    /// Returns the fencing tokens of up to `limit` locks that are held under a lease and that the caller may
+    /// see: locks, then elections, then semaphores, each in name order.
     public func fences(ofLease id: String, limit: Int) -> [Fence] {
         let start = RowKey(.leasedHold, id).bytes.count
         let rows = coordination.keys(RowKey(.leasedHold, id, [RowKind.lockHolder.rawValue]), limit: limit)

@@ -1,4 +1,4 @@
-// The actions on locks. Elections and semaphores are kinds of lock, and share them.
+// The actions on locks. Elections and semaphores are kinds of lock and use the same actions.
 
 package import Primitives
 
@@ -32,7 +32,8 @@ package struct AcquireLock: LockAction {
 
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
-    /// Unlike ``attachedLease``, the lease is also checked below ``FormatLevel/owners``.
+    /// Checks the permission on the request's lease here, because ``attachedLease`` is not checked at format
+    /// levels below ``FormatLevel/owners``.
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         [permission] + state.requiredPermissions(toAttachTo: request.lease, by: authorizer)
     }
@@ -80,8 +81,8 @@ package struct ReleaseLock: LockAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
         guard let hold = state.hold(lock, token) else {
-            // Released tokens are not stored. Any number issued so far counts as one, unless it is the
-            // current token of another lock.
+            // Released tokens are not stored. Treat any number issued so far as an already released token,
+            // unless it is the current token of another lock.
             guard token <= state.coordination.lastNumber, !state.coordination.contains(RowKey(token: token))
             else {
                 throw .lock(.notHolder(lock, token: token))

@@ -13,7 +13,7 @@ public enum LeaseState: String, SpecifiedState {
     public var meaning: String {
         switch self {
         case .absent: "there is no lease with this id"
-        case .running: "the lease is active: its keys and holds remain valid"
+        case .running: "the lease is active: the keys, locks and other resources attached to it remain valid"
         }
     }
 
@@ -32,12 +32,13 @@ public enum LeaseCause: String, SpecifiedCause {
     /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .granted: "a grant was applied for an unused id"
+        case .granted: "a command created the lease with an id that was not in use"
         case .renewed:
-            "a renewal was applied to the active lease: its timer restarts (not reported as a transition)"
-        case .expired: "the lease timed out on the leader, and the expiry was applied"
-        case .revoked: "a revocation was applied"
-        case .unused: "the lease was created for one key or hold, which no longer exists"
+            "a command renewed the lease, which restarts its timer (not reported as a transition)"
+        case .expired:
+            "the lease timed out on the leader's clock, and the command that expires it was applied"
+        case .revoked: "a command revoked the lease"
+        case .unused: "the lease was created implicitly for one key or held resource, which no longer exists"
         }
     }
 
@@ -63,9 +64,10 @@ public enum ContenderState: String, SpecifiedState {
     /// A description of the state.
     public var meaning: String {
         switch self {
-        case .outside: "neither holds the lock nor waits for it"
-        case .waiting: "waits in the lock's queue"
-        case .holding: "holds the lock under a lease, with a fencing token greater than all earlier ones"
+        case .outside: "the client neither holds the lock nor waits for it"
+        case .waiting: "the client waits in the lock's queue"
+        case .holding:
+            "the client holds the lock under a lease, with a fencing token greater than all earlier ones"
         }
     }
 
@@ -88,13 +90,13 @@ public enum LockCause: String, SpecifiedCause {
     /// The condition that triggers the transition.
     public var condition: String {
         switch self {
-        case .granted: "requests the lock while it is free and has no waiters"
-        case .queued: "requests the lock with a wait time while it is held or has waiters"
+        case .granted: "the client requested the lock while it was free and had no waiters"
+        case .queued: "the client requested the lock with a wait time while it was held or had waiters"
         case .turn: "the lock is free and the request is first in the queue"
-        case .released: "releases the lock with its token"
+        case .released: "the holder released the lock with its fencing token"
         case .takenAway: "the lock was force-released or deleted"
         case .withdrawn: "the request was abandoned before the client received the response"
-        case .waitOver: "the wait timed out"
+        case .waitOver: "the client's wait for the lock timed out"
         case .leaseEnded: "the lease of the holder or waiter ended"
         case .refused: "the semaphore was deleted or has fewer permits than requested"
         }
@@ -159,7 +161,7 @@ extension AlgorithmSpecification {
         let title =
             switch kind {
             case .lock: "Locks: one writer or many readers, first come, first served"
-            case .election: "Elections: one leader at a time, by priority, then first come"
+            case .election: "Elections: one leader at a time, chosen by priority and then by arrival order"
             case .semaphore: "Semaphores: as many holders as permits, first come, first served"
             }
         return AlgorithmSpecification(

@@ -1,8 +1,7 @@
 package import Primitives
 
-// The binary forms of what is said and remembered about things that are held.
-//
-//   name:    kind, string
+// The binary encodings of lock commands, rows and outcomes. A lock id is encoded as its kind followed by its
+// name.
 
 extension LockID: BinaryCodable {
     package func encode(into writer: inout ByteWriter) {

@@ -5,7 +5,7 @@ import Primitives
 // lease that ends in the same command.
 
 extension Keyspace {
-    /// Grants an eligible request. A lease that is created for it belongs to `user`.
+    /// Grants a lock to an eligible request. If a lease is created for the request, `user` owns that lease.
     mutating func grant(
         _ lock: LockID, _ waiter: LockWaiterRow, _ cause: LockCause, user: String?
     ) -> LockGrant {
@@ -178,7 +178,8 @@ extension Coordination {
         }
         guard let hold: LockHolderRow = value(row) else { return }
         if delay > 0, lock.kind != .semaphore, var state = self.lock(lock) {
-            // Restart with the longer of the two delays, so that neither is cut short.
+            // Restart the lock delay with the longer of the running delay and the new one, so that neither is
+            // cut short.
             let old = state.delay == 0 ? nil : value(RowKey(.timer, state.delay), as: TimerRow.self)
             disarm(state.delay)
             if old == nil || hold.mode == .write { state.delayedMode = hold.mode }

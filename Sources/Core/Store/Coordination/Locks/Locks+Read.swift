@@ -31,7 +31,7 @@ public struct LockQueueEntry: Sendable, Equatable {
     public let value: String
     /// The candidate's priority.
     public let priority: UInt64
-    /// The log time at which the wait began.
+    /// The time at which the wait began, taken from the leader's timestamp on the log entry.
     public let since: WallTime
     /// The 1-based position in the queue.
     public let position: Int
@@ -108,7 +108,9 @@ extension Keyspace {
     func hold(_ lock: LockID, _ token: UInt64) -> LockHolderRow? { coordination.value(lock.hold(token)) }
 
     func grant(_ lock: LockID, _ token: UInt64, _ hold: LockHolderRow) -> LockGrant {
-        guard let lease = lease(hold.lease) else { preconditionFailure("\(lock) is held without a lease") }
+        guard let lease = lease(hold.lease) else {
+            preconditionFailure("the lease of a holder of lock \(lock) does not exist")
+        }
         return LockGrant(
             lock: lock, token: token, owner: hold.owner, mode: hold.mode, permits: hold.permits,
             value: hold.value, lease: lease, since: hold.since, revision: hold.revision,

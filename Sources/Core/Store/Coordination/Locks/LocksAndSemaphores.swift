@@ -32,7 +32,7 @@ public struct LockID: Hashable, Sendable {
 
 /// The mode in which a lock is held.
 public enum LockMode: UInt8, CaseIterable, Sendable {
-    /// Exclusive. Elections and semaphores always use this mode, and it has no meaning for them.
+    /// Exclusive access. Elections and semaphores always store this mode but ignore it.
     case write = 1
     /// Shared with other readers.
     case read = 2
@@ -90,7 +90,7 @@ public struct LockGrant: Sendable, Equatable {
     public let value: String
     /// The lease that the hold is attached to.
     public let lease: Lease
-    /// The log time of the grant.
+    /// The time at which the lock was granted, taken from the leader's timestamp on the log entry.
     public let since: WallTime
     /// The store's revision at the time of the grant.
     public let revision: Revision
@@ -219,7 +219,7 @@ extension LockID {
     /// The name used in row keys, prefixed with a letter for the lock kind.
     private var text: String { String(UnicodeScalar(Self.letter(of: kind))) + name }
 
-    /// The row key on which all changes to the lock are notified, including those of its holders and waiters.
+    /// The row key that change notifications for this lock use, including changes to its holders and waiters.
     public var row: RowKey { RowKey(.lock, text) }
     var holds: RowKey { RowKey(.lockHolder, text) }
     var queue: RowKey { RowKey(.lockWaiter, text) }
@@ -241,7 +241,7 @@ extension LockID {
     /// Extracts the lock's id from one of its row keys.
     init(of row: RowKey) {
         guard let kind = LockKind(rawValue: row.bytes[1] &- 64) else {
-            preconditionFailure("not a lock row: \(row)")
+            preconditionFailure("expected the row key of a lock, but got \(row)")
         }
         self.init(kind, String(decoding: row.bytes.dropFirst(2).prefix { $0 != 0 }, as: UTF8.self))
     }

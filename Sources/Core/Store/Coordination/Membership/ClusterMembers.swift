@@ -1,7 +1,7 @@
 public import Primitives
 
-// The desired cluster membership, stored as a row. The leader makes the Raft configuration changes that lead
-// to it.
+// The desired cluster membership, stored as a row. The leader changes the Raft configuration until it matches
+// this list.
 
 /// The desired role of a member.
 public enum DesiredRole: UInt8, StringEnumValue {
@@ -70,7 +70,8 @@ extension NodeID: BinaryCodable {}
 
 /// The replicated list of cluster members, including those that are joining or leaving.
 public struct ClusterMembers: Sendable, Equatable {
-    /// Incremented on each change. While it is 0, the members are those that the nodes were started with.
+    /// The list's version, incremented on each change. While it is 0, the members are those that the nodes
+    /// were started with.
     public package(set) var version: UInt64 = 0
     /// The greatest node id ever assigned.
     var lastNumber: UInt64 = 0

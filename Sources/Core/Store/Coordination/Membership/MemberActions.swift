@@ -17,7 +17,7 @@ package struct BootstrapMembers: Action {
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        nil  // Only the leader proposes it.
+        nil  // Only the leader proposes this action.
     }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> ClusterMembers {
@@ -36,7 +36,7 @@ package struct MemberSpec: FieldCodable, Equatable {
     package enum Presence: UInt8, StringEnumValue { case either = 1, known, new }
 
     package var name = "", presence = Presence.either
-    /// Nil keeps the current value.
+    /// The member's new peer URL and role. Nil keeps the current value.
     package var url: String?, role: DesiredRole?
     package init() {}
 

@@ -19,14 +19,14 @@ public struct LoggedMessage: Sendable, Equatable {
     public var body: [UInt8]
     /// Metadata from the sender's node for the recipient's node.
     public var context: [UInt8]
-    /// The log times of sending and expiry. They are informational; the timer decides when the message
-    /// expires.
+    /// The times at which the message was sent and expires, by the leader timestamps in the log. They are
+    /// informational; the timer decides when the message expires.
     public var sentAt: WallTime, expiresAt: WallTime
     /// The timer that expires the message.
     public internal(set) var timer: UInt64 = 0
 }
 
-/// A logged message to send, with its recipients.
+/// A message to store in the replicated inboxes of its recipients.
 public struct OutgoingMessage: Sendable, Equatable {
     /// A recipient. The sending node validates node names, and the state machine validates participants.
     public struct Recipient: Sendable, Equatable {

@@ -25,7 +25,7 @@ package struct RegisterParticipant: ParticipantAction {
     package var home = ""
     /// Whether a participant that is already registered moves to `home`.
     package var moves = false
-    /// In milliseconds.
+    /// The time to live of the participant's lease, in milliseconds.
     package var timeToLive: Int64 = 0
     package init() {}
     package init(name: String, home: String, moves: Bool, timeToLive: Int64) {
@@ -107,7 +107,7 @@ package struct SendLoggedMessage: ParticipantAction {
         message.to.map { permission.scoped(to: $0.inbox) }
     }
 
-    /// Each recipient gets a copy.
+    /// The estimated growth of the state in bytes. Each recipient's inbox stores its own copy of the message.
     package var storedBytes: Int {
         message.to.count * (message.body.count + message.context.count + 4 * RowFootprint.rowOverhead)
     }

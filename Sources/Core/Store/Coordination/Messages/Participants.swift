@@ -12,7 +12,7 @@ public struct Participant: Sendable, Equatable {
     /// The name of the node that keeps the participant's inbox and state: the one where it registered or that
     /// it moved to.
     public internal(set) var home: String
-    /// The log time of the registration.
+    /// The time of the registration, taken from the leader's timestamp on the log entry.
     public internal(set) var registeredAt: WallTime
 }
 
@@ -22,7 +22,7 @@ public enum ParticipantOutcome: Sendable, Equatable {
     case registered(Participant, Lease, isNew: Bool)
     /// The participant was removed.
     case removed(String)
-    /// The delivery result for each recipient, in order. At least one stored the message.
+    /// The delivery result for each recipient, in order. At least one recipient's inbox stored the message.
     case sent([LoggedDelivery])
     /// The number of messages that were consumed.
     case consumed(Int)

@@ -88,7 +88,8 @@ extension Keyspace {
         return messages
     }
 
-    /// Returns the log time at which the oldest message was enqueued, or nil if the queue is empty.
+    /// Returns the leader's timestamp of the command that enqueued the oldest message, or nil if the queue is
+    /// empty.
     package func oldestMessage(of queue: Queue) -> WallTime? {
         guard let (_, value) = coordination.first(.messages(queue)) else { return nil }
         let message: QueuedMessage = Coordination.decode(value)

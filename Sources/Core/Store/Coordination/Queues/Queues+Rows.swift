@@ -54,7 +54,8 @@ extension QueuedMessage {
 extension Coordination {
     func queue(_ name: String) -> Queue? { value(RowKey(.queue, name)) }
 
-    /// Returns the queue that owns this batch, or nil if the batch was discarded.
+    /// Returns the queue whose messages are stored under the number `batch`, or nil if that queue was purged
+    /// or deleted.
     private func queue(ofBatch batch: UInt64) -> Queue? {
         bytes(RowKey(.queueBatch, batch)).flatMap { queue(String(decoding: $0, as: UTF8.self)) }
     }
@@ -112,7 +113,8 @@ extension Coordination {
         set(.message(queue, number), message)
     }
 
-    /// Removes the index entry, timer and count of a message's current state. Its row is not updated.
+    /// Removes a message from the index, timer and counter of its current state (ready, delayed or in
+    /// flight). The message's own row is not updated.
     private mutating func unschedule(_ number: UInt64, _ message: QueuedMessage, in queue: inout Queue) {
         switch message.state {
         case .ready:
@@ -283,8 +285,8 @@ extension Coordination {
         if queue.count > 0 { startTicks(of: &queue) }
     }
 
-    /// Drops the messages that have been queued for a full retention period after the tick in which they
-    /// arrived. Stores the queue.
+    /// Drops the messages that are older than the retention period, measured from the end of the tick (a
+    /// sixteenth of that period) in which they arrived. Stores the queue.
     private mutating func dropExpired(of queue: inout Queue) {
         let keys = keys(.messages(queue), limit: Limits.sweepCount)
         var count = 0
@@ -333,7 +335,7 @@ extension Coordination {
         sweep(queue.batch)
     }
 
-    /// Removes rows of a discarded batch, and schedules a later command if more remain.
+    /// Removes some message rows of a purged or deleted queue, and schedules a later command if more remain.
     private mutating func sweep(_ batch: UInt64) {
         var remaining = Limits.sweepCount
         for kind in [RowKind.readyMessage, .messageBody, .message] {

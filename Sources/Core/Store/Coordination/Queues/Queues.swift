@@ -26,15 +26,21 @@ package struct QueueSettings: FieldCodable, Equatable {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         let span = Limits.queueMilliseconds
-        try f("visibility_ms", &visibility, .duration(1...span), "How long a received message is hidden")
+        try f(
+            "visibility_ms", &visibility, .duration(1...span),
+            "How long a received message is hidden from other consumers")
         try f(
             "max_attempts", &maximumAttempts, .number(0...1_000_000),
-            "Deliveries before a message is dead-lettered; 0: unlimited")
-        try f("dead_letter", &deadLetter, .name, "The dead-letter queue; null: such messages are dropped")
+            "The number of deliveries after which a message is dead-lettered; 0 means unlimited")
+        try f(
+            "dead_letter", &deadLetter, .name,
+            "The queue for messages that used all their attempts; if null, they are dropped")
         try f(
             "max_length", &maximumLength, .number(1...Int64(Limits.queueLength)),
-            "The maximum number of messages")
-        try f("retention_ms", &retention, .duration(0...span), "Older messages are dropped; 0: never")
+            "The maximum number of messages in the queue")
+        try f(
+            "retention_ms", &retention, .duration(0...span),
+            "How long a message is kept before it is dropped; 0 means forever")
         try f("order", &order, .any, "The order in which messages are delivered")
     }
 }
@@ -82,7 +88,7 @@ public struct Receipt: Hashable, FieldCodable, TextValue {
         guard text == description else { return nil }
     }
 
-    /// Both numbers in base 36, as in `2k-3z`.
+    /// The message number and the delivery number in base 36, as in `2k-3z`.
     public var description: String { String(message, radix: 36) + "-" + String(number, radix: 36) }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -150,22 +156,25 @@ package struct Queue: FieldCodable, Equatable, BinaryCodable {
     package internal(set) var name = "", settings = QueueSettings()
     /// The number of messages in each state.
     package internal(set) var ready = 0, inFlight = 0, delayed = 0
-    /// Totals since the queue was created: messages that used all their attempts, those of them dropped for
-    /// lack of a dead-letter queue, and messages that expired.
+    /// Totals since the queue was created. `dead` counts messages that used all their attempts, `dropped`
+    /// counts the dead messages that were discarded for lack of a dead-letter queue, and `expired` counts
+    /// messages that expired.
     package internal(set) var dead: UInt64 = 0, dropped: UInt64 = 0, expired: UInt64 = 0
     package internal(set) var createdAt = WallTime(milliseconds: 0)
 
     /// Distinguishes the queue from earlier ones with the same name.
     var number: UInt64 = 0
-    /// The number that the queue's messages are stored under.
+    /// The number that the queue's message rows are stored under. Purging the queue replaces this number.
     var batch: UInt64 = 0
     /// The number of stored dedupe ids.
     var idCount = 0
     /// The number of sixteenths of the retention period that have passed while the queue had messages.
     var tick: UInt64 = 0
-    /// Messages from earlier ticks are treated as if they arrived in this one.
+    /// The value of `tick` when the retention period was last restarted. Older messages are treated as if
+    /// they arrived at this tick.
     var firstTick: UInt64 = 0
-    /// The timers of the next tick and of the next round of dropping messages. Zero if not running.
+    /// The timer that next increments `tick`, and the timer that continues dropping old messages. Each is
+    /// zero if it is not running.
     var tickTimer: UInt64 = 0, dropTimer: UInt64 = 0
     package init() {}
 
@@ -205,7 +214,8 @@ struct QueuedMessage: FieldCodable, Equatable, BinaryCodable {
     var priority: UInt8 = 0
     var attempts: UInt32 = 0
     var enqueuedAt = WallTime(milliseconds: 0)
-    /// The queue's tick when the message arrived.
+    /// The value of `Queue.tick` when the message arrived. It determines when the message's retention period
+    /// ends.
     var tick: UInt64 = 0
     /// The time-to-live timer, or zero if there is none.
     var expiryTimer: UInt64 = 0
@@ -256,7 +266,7 @@ enum QueueTimer: Equatable, Sendable {
     case tick(batch: UInt64)
     /// Continues dropping old messages where the previous command stopped.
     case drop(batch: UInt64)
-    /// Continues removing the rows of a discarded batch.
+    /// Continues removing the message rows of a purged or deleted queue.
     case sweep(batch: UInt64)
     /// Continues removing the dedupe ids of a deleted queue.
     case sweepIDs(queue: UInt64)
@@ -279,8 +289,8 @@ extension Limits {
     public static let receiveBytes = 1 << 20
     /// The upper limit of all queue and message durations in milliseconds: 365 days.
     public static let queueMilliseconds: Int64 = 365 * 86_400_000
-    /// The approximate maximum number of rows that one command sweeps.
+    /// The approximate maximum number of obsolete rows that one command removes.
     static let sweepCount = 512
-    /// The number of ticks per retention period.
+    /// The number of intervals (ticks) into which a queue's retention period is divided.
     static let ticks: UInt64 = 16
 }

@@ -114,7 +114,7 @@ public struct Cron: Sendable, Equatable {
         var last = try value(ends[1], field)
         // A week may end with Sunday, but "0-0" is Sunday alone.
         if field == .weekday, last == 0, first > 0 { last = 7 }
-        guard first <= last else { throw .field(field, "'\(text)' ends before it begins") }
+        guard first <= last else { throw .field(field, "the range '\(text)' ends before it begins") }
         return first...last
     }
 

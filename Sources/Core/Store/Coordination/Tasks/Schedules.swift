@@ -1,9 +1,9 @@
 public import Primitives
 
-// Schedules add tasks periodically. They follow the log time, which is monotonic, so no minute fires twice
-// across leader or clock changes. One timer serves all schedules. It fires when the next one is expected to
-// be due, and at least every minute, because clocks can jump forward and timers do not run while all nodes
-// are down.
+// Schedules add tasks periodically. They follow the leader timestamps in the log, which never decrease, so no
+// minute fires twice across leader or clock changes. One timer serves all schedules. The timer fires when the
+// next schedule is expected to be due, and at least every minute, because clocks can jump forward and timers
+// do not run while all nodes are down.
 
 /// The definition of a schedule: a task and the times at which to add it.
 public struct SchedulePlan: Sendable, Equatable {
@@ -14,7 +14,7 @@ public struct SchedulePlan: Sendable, Equatable {
     /// Whether a run is skipped while the previous task is unfinished.
     public var skipsOverlap: Bool
 
-    /// Creates a plan.
+    /// Creates a schedule definition.
     public init(_ times: Cron, _ task: NewTask, skipsOverlap: Bool = false) {
         self.times = times
         self.task = task
@@ -27,7 +27,7 @@ public struct Schedule: Sendable, Equatable {
     /// A task that a schedule added.
     public struct Added: Sendable, Equatable {
         package let task: TaskID
-        /// The log time at which the task was added.
+        /// The time at which the task was added, taken from the leader's timestamp on the log entry.
         public let time: WallTime
     }
 
@@ -35,7 +35,7 @@ public struct Schedule: Sendable, Equatable {
     public let name: String
     /// The schedule's definition.
     public internal(set) var plan: SchedulePlan
-    /// The log time of the next run.
+    /// The time of the next run. It is compared with the leader timestamps in the log.
     public internal(set) var next: WallTime
     /// The most recently added task.
     public internal(set) var last: Added?
@@ -107,8 +107,9 @@ extension Coordination {
 }
 
 extension Coordination {
-    /// Recomputes the due times after the log time was set back by `error` milliseconds to `time`. A run that
-    /// already happened early is not repeated, unless the schedule missed other runs in between.
+    /// Recomputes the due times after the state machine's time was set back by `error` milliseconds to
+    /// `time`. A run that already happened early is not repeated, unless the schedule missed other runs in
+    /// between.
     mutating func rewindSchedules(to time: WallTime, by error: Int64) {
         var schedules: [Schedule] = []
         forEach(RowKey(.schedule)) { _, value in

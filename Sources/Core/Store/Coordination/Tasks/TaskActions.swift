@@ -42,7 +42,8 @@ package struct AddTask: TaskAction {
         [permission] + dependencyPermissions(in: state, by: authorizer)
     }
 
-    /// A dependency reveals the state of its task, so the caller must be allowed to read or write that task.
+    /// Returns the permissions needed for a task's dependencies. Depending on a task reveals its state, so
+    /// the caller must be allowed to read or write each dependency.
     fileprivate func dependencyPermissions(in state: Keyspace, by authorizer: Authorizer)
         -> [RequiredPermission]
     {
@@ -80,7 +81,7 @@ package struct AddTaskBatch: TaskAction {
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> TaskOutcome {
         let new = batch.items.map(\.task).filter { state.existingTask(as: $0) == nil }
         if let rejection = state.rejection(of: new) { throw rejection }
-        // Ids follow the order of the list, so that tasks that become ready together are claimed in it.
+        // Assign ids in list order, so that tasks that become ready together are claimed in that order.
         let ids = batch.items.map { _ in TaskID(state.coordination.nextNumber()) }
         var added = [AddedTask?](repeating: nil, count: ids.count)
         for index in batch.order {
@@ -104,7 +105,7 @@ package struct AddTaskBatch: TaskAction {
 package struct ClaimTasks: TaskAction {
     package static let code = ActionCode(8, 2)
     package var worker = "", maximum = 1
-    /// Sorted and unique. Empty means any kind.
+    /// The task kinds to claim, sorted and unique. Empty means any kind.
     package var kinds: [String] = []
     package init() {}
     package init(worker: String, kinds: [String], maximum: Int) {
@@ -121,7 +122,8 @@ package struct ClaimTasks: TaskAction {
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         let needs = kinds.isEmpty ? [permission] : kinds.map { permission.scoped(to: $0) }
-        // A claim uses the capacity of a registered worker.
+        // Claiming for a registered worker uses up that worker's capacity, so it also needs a permission on
+        // the worker.
         guard authorizer.checksOwners, state.worker(worker) != nil else { return needs }
         return needs + [RequiredPermission(.acquire, .workers, worker)]
     }
@@ -164,7 +166,8 @@ package struct CancelTask: TaskAction {
 }
 
 extension RequiredPermission {
-    /// This permission for the kind of a task. Unchanged for an unknown task, whose absence is no secret.
+    /// Returns this permission restricted to the kind of the given task. If the task does not exist, returns
+    /// the permission unchanged, because the absence of a task is not secret.
     fileprivate func scoped(toTask id: TaskID, in state: Keyspace) -> RequiredPermission {
         state.task(id).map { scoped(to: $0.kind).concealed } ?? self
     }
@@ -200,7 +203,8 @@ extension ClaimedTaskAction {
         return task
     }
 
-    /// Whether this claim has already ended the task in this way: a client retries after a lost response.
+    /// Returns whether this claim has already finished the task with status `end`. That happens when a client
+    /// retries after a lost response.
     fileprivate func hasEndedTask(as end: TaskRecord.Status, in state: Keyspace) -> Bool {
         state.coordination.task(id).map { $0.status == end && $0.lastToken == token } ?? false
     }
@@ -260,7 +264,8 @@ package struct CompleteTask: ClaimedTaskAction {
         try f("result", &result, .bytes(0...Limits.taskResultBytes))
     }
 
-    /// With a cache budget, a new result evicts an old one.
+    /// Returns whether storing the result grows the state. If a cache budget is set it does not, because a
+    /// new result evicts an old one.
     package func usesReserve(in state: Keyspace) -> Bool {
         !state.coordination.budget.isSet && !result.isEmpty
     }

@@ -23,12 +23,18 @@ public enum TaskState: String, SpecifiedState {
     public var meaning: String {
         switch self {
         case .absent: "no task has this id, or it finished and is no longer retained"
-        case .waiting: "the task's start time has not come, or a dependency has not completed"
+        case .waiting: "the task waits for its start time or for a task that it depends on"
         case .ready: "the task can be claimed"
         case .claimed:
-            "a worker holds a claim until it times out, with a fencing token greater than all earlier ones"
+            """
+            a worker has claimed the task until the claim times out; its fencing token is greater than all \
+            earlier ones
+            """
         case .completed: "the task succeeded and is never claimed again"
-        case .failed: "the task failed permanently: a dead letter, kept with its payload and the reason"
+        case .failed:
+            """
+            the task failed permanently and is kept as a dead letter, with its payload and the failure reason
+            """
         case .cancelled: "the task was cancelled"
         }
     }
@@ -73,19 +79,26 @@ public enum TaskCause: String, SpecifiedCause {
     public var condition: String {
         switch self {
         case .added: "the task was added: it is ready unless it must wait for its start time or dependencies"
-        case .due: "the start time has come and all dependencies have completed"
+        case .due: "the task's start time has come and all tasks that it depends on have completed"
         case .claimed:
-            "the task was next for a worker that requested its kind and has its labels and free capacity"
+            """
+            the task was next in line for a worker that requested this kind of task, has the required labels \
+            and has free capacity
+            """
         case .completed: "the holder of the current claim reported success"
         case .retried: "the holder of the current claim reported a failure, and attempts remain"
         case .givenUp: "the holder of the current claim reported a final failure, or no attempts remain"
-        case .released: "the holder of the current claim released it: the attempt does not count"
+        case .released: "the worker released its claim on the task; this does not count as an attempt"
         case .withdrawn: "the claim request was abandoned before the client received the response"
         case .timedOut: "the claim timed out on the leader's clock; the task fails if no attempts remain"
         case .workerGone: "the worker's lease ended; the task fails if no attempts remain"
-        case .dependencyFailed: "a dependency failed or was cancelled"
+        case .dependencyFailed: "a task that this task depends on failed or was cancelled"
         case .cancelled: "the task was cancelled"
-        case .forgotten: "the retention period ended, or newer finished tasks displaced it"
+        case .forgotten:
+            """
+            the finished task was deleted because its retention period ended or to free space for newer \
+            finished tasks
+            """
         }
     }
 

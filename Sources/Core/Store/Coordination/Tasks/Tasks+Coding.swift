@@ -193,7 +193,7 @@ extension TaskLane: BinaryCodable {
 /// An entry in the index of finished tasks.
 struct FinishedTask: BinaryCodable, Equatable, Sendable {
     var task: UInt64
-    /// The tick at which the task finished.
+    /// The value of `TaskCounts.tick` when the task finished.
     var tick: UInt64
     /// The size of the task's stored data in bytes.
     var bytes: UInt64

@@ -3,8 +3,8 @@ import Primitives
 // The admission of new tasks, and reads of tasks and workers.
 
 extension Keyspace {
-    /// Returns the retained task with the same dedupe id. Permissions are per kind, so with authentication a
-    /// task of another kind does not count.
+    /// Returns the stored task that has the same dedupe id as `new`, if any. With authentication, tasks of
+    /// other kinds are ignored, because permissions are granted per task kind.
     func existingTask(as new: NewTask) -> TaskRecord? {
         guard let dedupe = new.dedupe,
             let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
@@ -74,8 +74,8 @@ extension Keyspace {
     /// The number of tasks in each state.
     public var taskCounts: TaskCounts { coordination.taskCounts }
 
-    /// Returns tasks in id order, starting after `cursor`. It scans at most 10,000; if `last` is set, more
-    /// may follow it.
+    /// Returns tasks in id order, starting after `cursor`. One call scans at most 10,000 tasks. If the
+    /// returned `last` is set, pass it as the cursor to get more.
     public func tasks(
         in state: TaskState? = nil, kind: String? = nil, after cursor: TaskID? = nil, limit: Int
     ) -> (tasks: [TaskRecord], last: TaskID?) {
@@ -96,7 +96,7 @@ extension Keyspace {
         return (tasks, last)
     }
 
-    /// Returns whether a claim would get a task now.
+    /// Returns whether this worker could claim a task of these kinds now.
     public func hasTask(for worker: String, kinds: [String]) -> Bool {
         coordination.hasTask(for: worker, kinds: kinds)
     }

@@ -29,7 +29,8 @@ extension Coordination {
             sum + (task.parts.contains(part) ? self.bytes(.part(part, of: task.id))?.count ?? 0 : 0)
         }
         if budget.isSet {
-            // Labels, dependencies and the dedupe id can outweigh the result.
+            // Also count the task's own row and dedupe id: labels, dependencies and that id can be larger
+            // than the result.
             bytes += self.bytes(.task(task.id))?.count ?? 0
             bytes += task.dedupe.map { $0.utf8.count + RowFootprint.rowOverhead } ?? 0
         }
@@ -79,12 +80,13 @@ extension Coordination {
             .task(.tick), milliseconds: Limits.finishedTaskMilliseconds / Int64(Limits.finishedTaskTicks))
     }
 
-    /// The approximate memory of finished tasks. Each has three rows.
+    /// The approximate memory that finished tasks use, in bytes. Each finished task has three rows.
     var finishedTaskBytes: Int {
         Int(taskCounts.finishedBytes) + taskCounts.finished * 3 * (RowFootprint.rowOverhead + 16)
     }
 
-    /// The budget never evicts the newest task, because a client may be about to read its result.
+    /// Whether the finished tasks exceed their limits. The cache budget never evicts the newest finished
+    /// task, because a client may be about to read its result.
     private var areTooManyFinished: Bool {
         taskCounts.finished > Limits.finishedTasks
             || taskCounts.finishedBytes > UInt64(Limits.finishedTaskBytes)

@@ -8,7 +8,7 @@ struct TaskLane: Sendable, Equatable {
     var number: UInt64
     /// The labels that a worker must have.
     var labels: [String]
-    /// The number of unfinished tasks. The lane is removed when it reaches zero.
+    /// The number of unfinished tasks in the lane. The lane is removed when this count reaches zero.
     var count: UInt64 = 0
 }
 
@@ -28,7 +28,8 @@ extension RowKey {
         RowKey(.taskPart, id.number).followed(by: UInt64(part.rawValue))
     }
 
-    /// Returns a lane's key. Labels cannot contain control characters, so byte 1 separates them.
+    /// Returns the row key for the tasks of this kind that require these labels. The labels are joined with
+    /// the byte 0x01, which a label cannot contain.
     static func lane(_ kind: String, _ labels: [String]) -> RowKey {
         RowKey(.taskLane, kind, labels.joined(separator: "\u{1}").utf8)
     }
@@ -50,7 +51,8 @@ extension RowKey {
         RowKey(bytes: RowKey(.taskDedupe).bytes + Array(id.utf8))
     }
 
-    /// Used instead if a task of another kind has the id.
+    /// Returns the row key of a dedupe id that is scoped to one task kind. It is used when a task of another
+    /// kind already has the same dedupe id.
     static func taskDedupe(_ id: String, of kind: String) -> RowKey { RowKey(.kindDedupe, kind, id.utf8) }
 
     /// Encodes the tasks that a request has claimed, for its `request` row.
@@ -58,7 +60,7 @@ extension RowKey {
         tasks.reduce(RowKey(.taskClaim)) { $0.followed(by: $1) }
     }
 
-    /// The task numbers in such a key.
+    /// The task numbers in a key that `taskClaim` created.
     fileprivate var claimedTaskNumbers: [UInt64] {
         stride(from: 1, to: bytes.count, by: 8).map { RowKey(bytes: Array(bytes[$0..<$0 + 8])).lastNumber }
     }
@@ -229,7 +231,7 @@ extension Coordination {
 
     // MARK: - Claims
 
-    /// Claims the highest-ranked ready tasks from all matching lanes.
+    /// Claims the highest-ranked ready tasks that match the requested kinds and the worker's labels.
     mutating func claimTasks(
         for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
     ) -> [ClaimedTask] {
@@ -270,7 +272,8 @@ extension Coordination {
         return lanes(of: kinds, for: worker).contains { first(.readyTasks($0)) != nil }
     }
 
-    /// Returns the lanes of these kinds, or of all kinds, for which the worker has the required labels.
+    /// Returns the lanes (sets of tasks with the same kind and labels) whose required labels the worker has.
+    /// An empty `kinds` matches all kinds.
     private func lanes(of kinds: [String], for worker: Worker?) -> [UInt64] {
         let labels = Set(worker?.labels ?? [])
         var numbers: [UInt64] = []
@@ -417,8 +420,8 @@ extension Coordination {
 }
 
 extension RowKey {
-    /// Returns whether this ready task is claimed before another, possibly in a different lane. It ignores
-    /// the row kind and lane prefix.
+    /// Returns whether the ready task with this index key is claimed before the task with the key `other`.
+    /// The comparison skips the row kind and lane number, so it also orders tasks of different kinds.
     fileprivate func isBefore(_ other: RowKey) -> Bool {
         bytes.dropFirst(9).lexicographicallyPrecedes(other.bytes.dropFirst(9))
     }

@@ -34,7 +34,7 @@ public struct NewTask: Sendable, Equatable {
     public enum Start: Sendable, Equatable {
         /// After this many milliseconds. Zero means immediately.
         case after(Int64)
-        /// At this log time.
+        /// At this time, which is compared with the leader timestamps in the log.
         case at(WallTime)
     }
 
@@ -70,11 +70,13 @@ public struct TaskClaim: Sendable, Equatable {
     public internal(set) var token: UInt64
     /// The worker that holds the claim.
     public internal(set) var worker: String
-    /// The log time at which the claim expires unless it is extended. It is informational; the timer decides.
+    /// The time, computed from the leader's timestamp, at which the claim expires unless it is extended. It
+    /// is informational; the timer decides when the claim expires.
     public internal(set) var deadline: WallTime
     /// The timer that expires the claim.
     public internal(set) var timer: UInt64
-    /// Whether the worker is registered. If so, the claim uses its capacity and ends with its registration.
+    /// Whether the worker is registered. If so, the claim counts against the worker's capacity and ends when
+    /// the worker's registration ends.
     var isRegistered: Bool
     /// The request that made the claim.
     var request: RequestID
@@ -125,21 +127,23 @@ public struct TaskRecord: Sendable, Equatable {
     public let after: [TaskID]
     /// The id that detects duplicates of the task.
     public let dedupe: String?
-    /// The log time at which the task was added.
+    /// The time at which the task was added, taken from the leader's timestamp on the log entry.
     public let createdAt: WallTime
-    /// The earliest log time at which the task can be claimed. It also orders tasks of equal priority.
+    /// The earliest time at which the task can be claimed, by the leader timestamps in the log. It also
+    /// orders tasks of equal priority.
     public internal(set) var due: WallTime
     /// The task's status.
     public internal(set) var status: Status
     /// The number of claims so far, excluding released ones.
     public internal(set) var attempts: UInt32 = 0
-    /// The log time at which the task finished.
+    /// The time at which the task finished, taken from the leader's timestamp on the log entry.
     public internal(set) var finishedAt: WallTime?
-    /// The lane that the task is queued in when it is ready.
+    /// The number of the lane (the tasks with the same kind and labels) that the task is queued in when it is
+    /// ready.
     var lane: UInt64
     /// The token of the last claim, or zero if there was none.
     var lastToken: UInt64 = 0
-    /// The fields that have separate rows, so that absent ones need no lookup.
+    /// Which of the task's separately stored fields exist, so that absent fields need no lookup.
     var parts: TaskParts = []
 
     /// The status without its associated data.
@@ -165,7 +169,7 @@ public struct Worker: Sendable, Equatable {
     public internal(set) var capacity: Int
     /// The worker's capabilities, sorted and unique.
     public internal(set) var labels: [String]
-    /// The log time of the registration.
+    /// The time of the registration, taken from the leader's timestamp on the log entry.
     public let registeredAt: WallTime
 }
 
@@ -175,7 +179,7 @@ public enum TaskOutcome: Sendable, Equatable {
     case added(TaskID, TaskState, isNew: Bool)
     /// The claimed tasks. Empty if no matching task is ready or the worker is at capacity.
     case claimed([ClaimedTask])
-    /// The claim was extended until `deadline`, in log time.
+    /// The claim was extended until `deadline`, which is computed from the leader's timestamp.
     case extended(TaskID, deadline: WallTime)
     /// The task was completed.
     case completed(TaskID)
@@ -210,7 +214,7 @@ public struct ClaimedTask: Sendable, Equatable {
     public let maximumAttempts: UInt32
     /// The claim's fencing token.
     public let token: UInt64
-    /// The log time at which the claim expires unless it is extended.
+    /// The time, computed from the leader's timestamp, at which the claim expires unless it is extended.
     public let deadline: WallTime
     /// How long the claim lasts after each heartbeat, in milliseconds.
     public let timeout: Int64
@@ -246,7 +250,7 @@ public enum TaskRejection: Sendable, Equatable {
 
 /// The number of tasks in each state.
 public struct TaskCounts: Sendable, Equatable {
-    /// Indexed by `TaskState.ordinal`.
+    /// The number of tasks in each state, indexed by `TaskState.ordinal`.
     var counts = [UInt64](repeating: 0, count: TaskState.allCases.count)
     /// The total size of finished tasks in bytes.
     public internal(set) var finishedBytes: UInt64 = 0
@@ -277,7 +281,7 @@ enum TaskTimer: Equatable, Sendable {
     case start(UInt64)
     /// Continues notifying a task's dependents where the previous command stopped.
     case dependents(UInt64, succeeded: Bool)
-    /// One tick of the retention period of finished tasks has passed.
+    /// The periodic timer that ages finished tasks expires.
     case tick
     /// Continues removing finished tasks where the previous command stopped.
     case drop

@@ -6,9 +6,9 @@ package import Primitives
 package struct RegisterWorker: TaskAction {
     package static let code = ActionCode(8, 9)
     package var name = "", capacity = 1
-    /// In milliseconds.
+    /// The time to live of the worker's lease, in milliseconds.
     package var timeToLive: Int64 = 0
-    /// Sorted and unique.
+    /// The worker's labels, sorted and unique.
     package var labels: [String] = []
     package init() {}
     package init(worker name: String, timeToLive: Int64, capacity: Int, labels: [String]) {

@@ -28,13 +28,13 @@ final class MonotonicTerms: Invariant {
             guard !node.hasSilentDiskFault else { return }
             try require(
                 node.now.term >= node.disk.term && node.now.commit >= node.disk.commit,
-                "\(node.name) starts in term \(node.now.term) with commit index \(node.now.commit); "
-                    + "\(node.disk.term) and \(node.disk.commit) were durable")
+                "\(node.name) restarted in term \(node.now.term) with commit index \(node.now.commit), "
+                    + "but term \(node.disk.term) and commit index \(node.disk.commit) were durable")
             let checkpoint = node.disk.checkpoints.last?.index ?? .zero
             try require(
                 node.now.applied >= checkpoint,
-                "\(node.name) starts with entry \(node.now.applied) applied; its checkpoint of \(checkpoint) "
-                    + "was durable")
+                "\(node.name) restarted with applied index \(node.now.applied), but it had a durable "
+                    + "checkpoint at index \(checkpoint)")
         default: break
         }
     }

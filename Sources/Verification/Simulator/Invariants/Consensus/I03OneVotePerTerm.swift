@@ -40,7 +40,8 @@ final class OneVotePerTerm: Invariant {
         if node.hasLostState, observations.leaders[term] == Int(candidate.rawValue) - 1 { first = candidate }
         votes[node.index, default: [:]][term] = first
         try require(
-            first == candidate, "\(node.name) votes for \(first) and \(candidate) in term \(term)")
+            first == candidate,
+            "\(node.name) voted for both node \(first) and node \(candidate) in term \(term)")
         let durable = node.disk.votes[term]
         try require(
             durable == candidate,

@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 /// Thesis 3.6.1: "the voter denies its vote if its own log is more up-to-date than that of the candidate",
-/// comparing the last entries by term and then by index. A log never becomes less up to date, so the voter's
-/// log before the turn is a lower bound for the candidate's.
+/// comparing the last entries by term and then by index. A log never becomes less up to date, so the check
+/// compares the candidate's log with the voter's log as it was before the step in which it voted.
 final class ElectionRestriction: Invariant {
     static let name = "I4"
     static let summary = "No node votes for a candidate whose log is less up to date than its own."
@@ -18,10 +18,12 @@ final class ElectionRestriction: Invariant {
         case .turnEnded(let index):
             let node = observations.nodes[index]
             let isNew = node.now.vote != node.before.vote || node.now.term != node.before.term
-            // An abstaining node records a vote for its current leader, which has no effect.
+            // A node that abstains (because it may have lost state) records a vote for its current leader.
+            // That vote affects no election, so it is not checked.
             let isIdle = node.before.abstains && node.now.vote == node.now.leader
             if isNew, !isIdle, let vote = node.now.vote, vote != node.id { try check(node, vote) }
-            // An abstaining node holds vote requests until it may vote.
+            // A node that abstains (because it may have lost state) defers vote requests until it may vote,
+            // so keep its requests.
             if !requests.isEmpty, !node.now.abstains { requests.removeAll { $0.node == index } }
         default: break
         }

@@ -13,6 +13,10 @@ final class LeadersDontVote: Invariant {
         else { return }
         try require(
             observations.leaders[message.term] != index,
-            "\(observations.nodes[index].name) leads in term \(message.term) and votes for \(message.to)")
+            """
+            \(observations.nodes[index].name) was elected leader of term \(message.term) but voted for node \
+            \(message.to) in that term
+            """
+        )
     }
 }

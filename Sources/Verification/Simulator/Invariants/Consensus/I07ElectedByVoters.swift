@@ -41,7 +41,8 @@ final class ElectedByVoters: Invariant {
         -> Bool
     {
         if members.isVoter(node.id) { return true }
-        // Thesis 4.2.2: until the change is committed the node may be needed.
+        // Thesis 4.2.2: a removed node may still campaign until its removal is committed, because the cluster
+        // may need it as leader.
         let last = observations.configurations.last { $0.index <= node.now.commit }
         return node.now.configurationIndex > node.now.commit
             && last?.configuration.isVoter(node.id) == true

@@ -7,8 +7,8 @@ import Primitives
 final class LogMatching: Invariant {
     static let name = "I9"
     static let summary =
-        "Two logs that hold an entry of the same index and term are identical up to it, and hold only "
-        + "entries that a leader created."
+        "Two logs that hold an entry with the same index and term are identical up to that entry. Logs "
+        + "hold only entries that a leader created."
     let eventKinds: SimulationEventKinds = [.logged, .started]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {

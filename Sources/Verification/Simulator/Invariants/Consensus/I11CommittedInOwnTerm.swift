@@ -18,11 +18,12 @@ final class CommittedInOwnTerm: Invariant {
             let term = node.memory.term(at: node.now.commit)
             try require(
                 term == node.now.term,
-                "\(node.name) leads in term \(node.now.term) and commits up to \(node.now.commit), an entry "
-                    + "of term \(term?.description ?? "unknown")")
+                "\(node.name), the leader of term \(node.now.term), advanced its commit index to "
+                    + "\(node.now.commit), but that entry is from term \(term?.description ?? "unknown")")
         case .firstCommitted(let index, let from, let upTo):
             let node = observations.nodes[index]
-            // A node that commits its own removal as a voter was the leader until that point.
+            // A leader steps down when it commits its own removal, so also accept a node that was the leader
+            // before this step.
             let hasLed = node.before.role == .leader && node.before.term == node.now.term
             try require(
                 node.now.role == .leader || hasLed,

@@ -19,7 +19,7 @@ final class CommittedIsDurable: Invariant {
         if isHeld { return }
         let held = observations.nodes.map { "\($0.name) \($0.disk.log.last)" }
         throw violation(
-            "\(observations.nodes[index].name) commits up to "
+            "\(observations.nodes[index].name) committed up to entry "
                 + "\(upTo)@\(observations.committedLog.last.term), which is not durable on a quorum: "
                 + "\(held.joined(separator: ", "))")
     }

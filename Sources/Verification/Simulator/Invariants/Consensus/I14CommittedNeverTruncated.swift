@@ -6,7 +6,7 @@ import Primitives
 final class CommittedNeverTruncated: Invariant {
     static let name = "I14"
     static let summary =
-        "An entry is never removed from a log if it is committed or matches the leader's."
+        "An entry is never removed from a log if it is committed or matches the leader's entry at that index."
     let eventKinds: SimulationEventKinds = [.logged]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -21,12 +21,24 @@ final class CommittedNeverTruncated: Invariant {
         guard let (from, last) = change.truncated, let removed = change.truncatedMark else { return }
         try require(
             from > node.before.commit,
-            "\(node.name) removes \(from)...\(last), with \(node.before.commit) committed")
+            """
+            \(node.name) truncated log entries \(from)...\(last), although its commit index was \
+            \(node.before.commit)
+            """
+        )
         try require(
             observations.committedLog.chain(at: from) != removed.chain,
-            "\(node.name) removes \(from)...\(last): \(from)@\(removed.term) is committed")
+            """
+            \(node.name) truncated log entries \(from)...\(last), although entry \(from)@\(removed.term) is \
+            committed
+            """
+        )
         try require(
             node.memory.mark(at: from) != removed,
-            "\(node.name) removes \(from)...\(last) and appends the same entry at \(from)")
+            """
+            \(node.name) truncated log entries \(from)...\(last) needlessly: it appended the same entry \
+            again at index \(from)
+            """
+        )
     }
 }

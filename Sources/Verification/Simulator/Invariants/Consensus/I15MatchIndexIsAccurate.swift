@@ -6,8 +6,8 @@ import Primitives
 final class MatchIndexIsAccurate: Invariant {
     static let name = "I15"
     static let summary =
-        "A follower's match index is durable on that follower, never decreases within a term, and is "
-        + "below its next index."
+        "A follower has the log on disk up to its match index. The match index never decreases within "
+        + "a term, and is below the follower's next index."
     let eventKinds: SimulationEventKinds = [.receivedLog, .turnEnded]
     private var responded: Int?
     private var known: [Int: (term: Term, matches: [NodeID: LogIndex])] = [:]
@@ -31,8 +31,8 @@ final class MatchIndexIsAccurate: Invariant {
         throws(Violation)
     {
         var old = known[node.index]?.matches.updateValue(peer.match, forKey: peer.id) ?? .zero
-        // A follower that lost its disk, or that just started and cannot rule that out, reports it and
-        // receives the log again.
+        // The match index may drop for a follower that lost its disk, or that just started and cannot rule
+        // out such a loss. That follower tells the leader, which sends the log again.
         let hasJoined = observations.configurations.first?.configuration.contains(peer.id) == false
         if let follower = observations.node(peer.id),
             follower.hasLostState || follower.incarnation > 1 || hasJoined
@@ -45,9 +45,9 @@ final class MatchIndexIsAccurate: Invariant {
         try require(
             peer.next > peer.match,
             "\(node.name) has a next index for \(peer.id) that is not above its match index: \(peer)")
-        // A follower in a later term may have truncated the entries, and one with a faulty disk may have lost
-        // them. An acknowledgement from before a disk loss may arrive late, and counts while the follower
-        // abstains.
+        // Skip a follower in a later term, which may have truncated the entries, and one with a faulty disk,
+        // which may have lost them. An acknowledgement sent before a disk loss may arrive late; it remains
+        // valid while the follower abstains from voting.
         guard peer.match > old, let follower = observations.node(peer.id), !follower.hasSilentDiskFault,
             follower.now.term == node.now.term
         else { return }

@@ -7,8 +7,8 @@ import Primitives
 final class LogsAreContiguous: Invariant {
     static let name = "I16"
     static let summary =
-        "A log has no gaps, its terms never decrease, it reaches back to a snapshot, and every entry "
-        + "in memory was sent to the disk."
+        "A log has no gaps, its terms never decrease, a snapshot covers its compacted prefix, and "
+        + "every entry in memory was submitted to the disk."
     let eventKinds: SimulationEventKinds = [.logged, .turnEnded]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -17,8 +17,8 @@ final class LogsAreContiguous: Invariant {
             let node = observations.nodes[index]
             try require(
                 change.isContiguous,
-                "\(node.name) persists \(change.count) entries from \(change.first) on, after a log that "
-                    + "ends at \(node.memory.last)")
+                "\(node.name) wrote \(change.count) entries starting at index \(change.first), which "
+                    + "is not contiguous with its log ending at \(node.memory.last)")
             try require(
                 change.isAscending, "the terms of \(node.name)'s entries decrease after \(change.first)")
         case .turnEnded(let index):
@@ -26,13 +26,16 @@ final class LogsAreContiguous: Invariant {
             let state = node.now
             try require(
                 state.last == node.memory.last,
-                "\(node.name) holds a log up to \(state.last) but has persisted one up to \(node.memory.last)"
+                """
+                \(node.name)'s in-memory log ends at \(state.last), but the log that it submitted to the \
+                disk ends at \(node.memory.last)
+                """
             )
             try require(
                 state.first <= state.snapshot.next && state.snapshot <= state.commit
                     && state.commit <= state.last.index,
-                "\(node.name): the log begins at \(state.first) and ends at \(state.last), snapshot "
-                    + "\(state.snapshot), commit \(state.commit)")
+                "\(node.name) has inconsistent log indices: first index \(state.first), last entry "
+                    + "\(state.last), snapshot index \(state.snapshot), commit index \(state.commit)")
         default: break
         }
     }

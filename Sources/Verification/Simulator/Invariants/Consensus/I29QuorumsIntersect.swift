@@ -32,14 +32,15 @@ final class QuorumsIntersect: Invariant {
             else { continue }
             try require(
                 Self.mustIntersect(own, other),
-                "\(observations.nodes[index].name) uses \(own) and \(node.name) uses \(other): their "
-                    + "quorums may be disjoint")
+                "\(observations.nodes[index].name) uses configuration \(own) and \(node.name) uses "
+                    + "configuration \(other): their quorums may be disjoint")
         }
     }
 
     private func holdsLastChange(_ node: NodeGhost, _ observations: ClusterObservations) -> Bool {
         let last = observations.configurations.last?.index ?? .zero
-        // An entry from a former leader may occupy the same index or a later one.
+        // Compare checksums rather than log lengths, because the node may have a former leader's entries at
+        // or beyond the index of the last membership change.
         return node.now.commit >= last
             || node.memory.chain(at: last) == observations.committedLog.chain(at: last)
     }

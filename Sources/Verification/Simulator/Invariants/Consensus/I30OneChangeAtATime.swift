@@ -7,8 +7,8 @@ import Primitives
 final class OneChangeAtATime: Invariant {
     static let name = "I30"
     static let summary =
-        "At most one configuration of a log is uncommitted, and a leader adds none before it has committed "
-        + "in its term."
+        "A log has at most one uncommitted membership change, and a leader appends no membership "
+        + "change before it has committed an entry of its own term."
     let eventKinds: SimulationEventKinds = [.logged]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -21,13 +21,22 @@ final class OneChangeAtATime: Invariant {
         }
         try require(
             open.count <= 1,
-            "\(node.name) has uncommitted configurations at \(open.map { "\($0.index)" })")
-        // Entries received from other nodes earlier in this turn belong to an earlier term.
+            """
+            \(node.name) has more than one uncommitted membership change, at indices \
+            \(open.map { "\($0.index)" })
+            """
+        )
+        // Check only changes from the node's own term. A new leader may have received older changes from its
+        // predecessor in the same step.
         guard node.now.role == .leader,
             change.configurations.contains(where: { node.memory.term(at: $0.index) == node.now.term })
         else { return }
         try require(
             observations.committedLog.last.term == node.now.term,
-            "\(node.name) changes members before it has committed in term \(node.now.term)")
+            """
+            \(node.name) appended a membership change before committing any entry of its term \
+            \(node.now.term)
+            """
+        )
     }
 }

@@ -19,12 +19,15 @@ final class LatestConfiguration: Invariant {
         if let latest = node.configurations.last {
             try require(
                 node.now.configurationIndex == latest.index,
-                "\(node.name) uses the configuration at \(node.now.configurationIndex), but its log "
-                    + "has one at \(latest.index)")
+                "\(node.name) uses the configuration at index \(node.now.configurationIndex), but the "
+                    + "latest configuration in its log is at index \(latest.index)")
             let used = observations.source?.configuration(of: index)
             try require(
                 used == nil || used == latest.configuration,
-                "\(node.name) uses \(used?.description ?? "nothing"), but its log has \(latest.configuration)"
+                """
+                \(node.name) uses configuration \(used?.description ?? "nothing"), but the latest \
+                configuration in its log is \(latest.configuration)
+                """
             )
         } else if let truncated = change.truncated {
             try require(

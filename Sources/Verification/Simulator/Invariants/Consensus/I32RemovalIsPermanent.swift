@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 /// Thesis 4.2.3: a removed server "will not receive heartbeats, so it will time out and start new elections".
-/// So it is notified of its removal and stays silent. Its id is never reused, so that its votes and
-/// acknowledgements cannot count for another node.
+/// To prevent that, Parley notifies a removed node, which then stays silent. A removed node's id is never
+/// reused, so that its votes and acknowledgements cannot count for another node.
 final class RemovalIsPermanent: Invariant {
     static let name = "I32"
     static let summary =
@@ -33,7 +33,8 @@ final class RemovalIsPermanent: Invariant {
     private func follow(_ change: IndexedConfiguration) throws(Violation) {
         let next = Set(change.configuration.members)
         let back = next.intersection(removed)
-        try require(back.isEmpty, "\(back.sorted()) were removed, and are members again at \(change.index)")
+        try require(
+            back.isEmpty, "removed nodes \(back.sorted()) became members again at index \(change.index)")
         removed.formUnion(members.subtracting(next))
         members = next
     }

@@ -21,8 +21,8 @@ final class PromotionAfterCatchUp: Invariant {
                 let held = observations.node(voter)?.highestHeldIndex ?? .zero
                 try require(
                     held > .zero && held + limits.replicaLimits.joiningLag >= node.before.commit,
-                    "\(node.name) promoted \(voter), which has the log only up to \(held) of "
-                        + "\(node.before.commit)")
+                    "\(node.name) promoted node \(voter) to voter, but that node's log reaches only "
+                        + "index \(held) and the commit index is \(node.before.commit)")
             }
         }
     }

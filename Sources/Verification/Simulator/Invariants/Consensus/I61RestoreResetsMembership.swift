@@ -11,7 +11,10 @@ import WAL
 final class RestoreResetsMembership: Invariant {
     static let name = "I61"
     static let summary =
-        "A cluster restored from another cluster's state has only the members that it was given."
+        """
+        A cluster restored from another cluster's state has only the members specified for the restore, and \
+        none of the old ones.
+        """
     let eventKinds: SimulationEventKinds = [.ended]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -62,7 +65,7 @@ final class RestoreResetsMembership: Invariant {
         try require(
             node.replica.raft.isReady && node.links.isEmpty
                 && members == Configuration(voters: [node.localID]),
-            "a single-node restore has the members \(members) and \(node.links.count) peers: "
-                + "\(node.replica.raft)")
+            "a backup restored as a single node should lead alone, but it has members \(members) and "
+                + "\(node.links.count) peers; Raft state: \(node.replica.raft)")
     }
 }

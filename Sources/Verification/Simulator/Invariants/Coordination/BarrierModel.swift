@@ -1,7 +1,8 @@
 import Primitives
 import Store
 
-// An independent implementation of barriers, written from the specification and using lists instead of rows.
+// An independent implementation of barriers, written from the specification. It keeps its state in plain
+// lists rather than in store records.
 
 /// The reference model of barriers.
 struct BarrierModel {
@@ -93,7 +94,7 @@ struct BarrierModel {
     }
 
     var barriers: [String: Barrier] = [:]
-    /// The results of the waits that the current entry ended.
+    /// The results of the waiting requests that the current log entry completed.
     var ended: [RequestID: ExpectedResult] = [:]
 
     /// Applies an action, given the live `leases`. Returns nil if the action is unrelated to barriers.
@@ -153,8 +154,8 @@ struct BarrierModel {
         }
     }
 
-    /// Handles leases that ended together. If several members could have broken a barrier, the model accepts
-    /// the store's choice.
+    /// Handles leases that ended in the same log entry. If several of them belonged to members of one
+    /// barrier, the model accepts whichever member the store reports as having broken the barrier.
     mutating func end(leases: Set<String>, reported: (String) -> BarrierBreak.Cause?) {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }

@@ -18,7 +18,7 @@ struct CoordinationGhost: Sendable {
         var releasedMembers: [BarrierMember]
     }
 
-    /// The entry's command, without its fences.
+    /// The entry's command, without the fencing tokens that guard it.
     var command: Command
     /// The fencing tokens that must be current for the command to take effect.
     var fences: [Fence] = []
@@ -28,19 +28,20 @@ struct CoordinationGhost: Sendable {
     var locks: [LockSnapshot]
     var queues: [Queue]
     var barriers: [Barrier]
-    /// Nil if the entry is unrelated to tasks.
+    /// The state of tasks after the entry, or nil if the entry is unrelated to tasks.
     var work: WorkGhost?
-    /// Nil if the entry is unrelated to jobs.
+    /// The state of jobs after the entry, or nil if the entry is unrelated to jobs.
     var jobs: JobGhost?
-    /// Nil if the entry is unrelated to logged messages.
+    /// The state of the message inboxes after the entry, or nil if the entry is unrelated to them.
     var inboxes: InboxGhost?
-    /// The keys reserved for coordination clients, with their leases.
+    /// The keys that the simulated coordination clients write, each with its lease.
     var keys: [[UInt8]: String?]
 
-    /// Whether the entry is a timer command from the leader, such as a firing or a report of remaining time.
+    /// Whether the entry is a timer command from the leader, such as one that expires timers or records their
+    /// remaining time.
     var isFiring: Bool { if case .coordinate(.timers) = command.operation { true } else { false } }
 
-    /// Whether the entry rewinds the log's time.
+    /// Whether the entry moves back the wall-clock time recorded in the log.
     var rewindsTime: Bool {
         if case .coordinate(.timers(.rewind)) = command.operation { true } else { false }
     }
@@ -94,7 +95,7 @@ struct CoordinationGhost: Sendable {
 
 /// An invariant that is checked on each committed coordination entry.
 protocol CoordinationInvariant: Invariant {
-    /// Checks the next such entry, which belongs to `term`.
+    /// Checks the next committed coordination entry, which belongs to `term`.
     func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
     ) throws(Violation)
@@ -129,8 +130,9 @@ extension ClusterObservations {
 }
 
 extension StoreGhost.Applied {
-    /// The outcome of executing the command. Nil if it was replayed, or rejected because of cancellation, key
-    /// reuse or a stale fence.
+    /// The outcome of executing the command. Nil if the command was not executed: it was a retry that got the
+    /// stored response, or it was rejected for cancellation, a reused idempotency key or a stale fencing
+    /// token.
     var ownOutcome: Outcome? {
         switch outcome {
         case .replayed, .rejected(.cancelled), .rejected(.keyReused), .rejected(.fenceStale), nil: nil

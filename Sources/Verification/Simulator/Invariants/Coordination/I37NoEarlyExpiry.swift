@@ -3,9 +3,9 @@ import NodeCore
 import Primitives
 import Store
 
-/// Leases, waits, lock delays, message delays and visibility timeouts never expire early. They are measured
-/// in true time from the creation of the entry that started or renewed them (``TimedSpan``). A paused process
-/// or a leader change may lengthen them but never shorten them.
+/// Leases, waits, lock delays, message delays and visibility timeouts never expire early. Each is measured in
+/// the simulator's true time, from the creation of the log entry that started or renewed it (``TimedSpan``).
+/// A paused process or a leader change may delay an expiry but never bring it forward.
 final class NoEarlyExpiry: DurationInvariant {
     static let name = "I37"
     static let summary =
@@ -21,7 +21,7 @@ final class NoEarlyExpiry: DurationInvariant {
     /// Waits at barriers.
     private var parties: [RequestID: TimedSpan] = [:]
     private var lockDelays: [LockID: TimedSpan] = [:]
-    /// Keyed by message number.
+    /// The delay or visibility timeout of each queue message, by message number.
     private var messages: [UInt64: TimedSpan] = [:]
     private var locks: [CoordinationGhost.LockSnapshot] = []
 
@@ -34,7 +34,8 @@ final class NoEarlyExpiry: DurationInvariant {
         for case .settled(let request, .lock(let outcome)) in ghost.notifications {
             guard let known = waits.removeValue(forKey: request) else { continue }
             switch outcome {
-            case .waitFailed(.held): try require(known.wait, elapsedAt: now, "the wait of \(request)")
+            case .waitFailed(.held):
+                try require(known.wait, elapsedAt: now, "the lock wait of request \(request)")
             case .granted(let grant): try record(grant, timeToLive: known.timeToLive, now)
             default: break
             }
@@ -45,9 +46,9 @@ final class NoEarlyExpiry: DurationInvariant {
                 case .coordinate(.timers) = ghost.command.operation
             else { continue }
             switch outcome {
-            case .arrived: try require(known, elapsedAt: now, "the wait of \(request) at a barrier")
+            case .arrived: try require(known, elapsedAt: now, "the wait of request \(request) at a barrier")
             case .left(_, let left, let all) where left < all:
-                try require(known, elapsedAt: now, "the wait of \(request) to leave a barrier")
+                try require(known, elapsedAt: now, "the wait of request \(request) to leave a barrier")
             default: break
             }
         }
@@ -106,7 +107,7 @@ final class NoEarlyExpiry: DurationInvariant {
             leases[grant.lease.id] = TimedSpan(since: now.createdAt, milliseconds: timeToLive)
         }
         guard let delay = lockDelays[grant.lock], delay.mode == .write || grant.mode == .write else { return }
-        try require(delay, elapsedAt: now, "the delay of \(grant.lock)")
+        try require(delay, elapsedAt: now, "the lock delay of \(grant.lock)")
         lockDelays[grant.lock] = nil
     }
 
@@ -157,7 +158,8 @@ final class NoEarlyExpiry: DurationInvariant {
                 delay.mode = hold.mode
                 if let old = lockDelays[lock.state.lock] {
                     if hold.mode == .read { delay.mode = old.mode }
-                    // An earlier delay may already have ended.
+                    // If the lock has no active delay, the earlier delay has ended, so use this holder's
+                    // mode.
                     delay.mode = lock.state.delay == nil ? hold.mode : delay.mode
                 }
                 lockDelays[lock.state.lock] = delay

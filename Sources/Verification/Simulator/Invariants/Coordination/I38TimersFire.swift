@@ -12,7 +12,10 @@ import Store
 final class TimersFire: Invariant {
     static let name = "I38"
     static let summary =
-        "Every node tracks every timer, and no timer is much overdue once the cluster has healed."
+        """
+        Every node tracks every timer, and once the cluster has recovered from faults, no timer stays \
+        overdue for long.
+        """
     let eventKinds: SimulationEventKinds = [.firstCommitted, .committed, .phase, .tick, .ended]
     /// The last time that an entry took more than a second to commit.
     private var stuckUntil = Instant.zero
@@ -66,7 +69,7 @@ final class TimersFire: Invariant {
                 missing = number
                 return
             }
-            // The node's clock is unknown before its first turn.
+            // The node's clock is unknown until it has handled its first event after starting.
             let left = node.clockIncarnation == node.incarnation ? deadline - node.clock : .zero
             if left > .milliseconds(max(Int(duration), 1_000)) { late = (number, left, duration) }
         }
@@ -90,7 +93,7 @@ final class TimersFire: Invariant {
             let longest = Instant.TimeAmount.milliseconds(Int(timer.milliseconds) * 20 / 19 + 2_000)
             try require(
                 observations.time - from <= longest,
-                "timer \(number) of \(timer.milliseconds) ms is still running "
+                "timer \(number), whose duration is \(timer.milliseconds) ms, has still not fired "
                     + "\((observations.time - from).milliseconds) ms after the cluster recovered")
         }
     }

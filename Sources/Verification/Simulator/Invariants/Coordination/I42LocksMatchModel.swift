@@ -4,15 +4,15 @@ import Primitives
 import Store
 
 /// After every committed entry, leases, leased keys, lock holders and waiters match ``LockReferenceModel``. A
-/// firing expires only the timers that it names, and not those renewed since. Everything attached to a lease
-/// ends with it atomically. Exclusive locks have one holder, no waiter is skipped or lost, abandoned requests
-/// hold nothing, and fencing tokens strictly increase.
+/// timer command expires only the timers that it names, and skips any that were renewed after it was
+/// proposed. Everything attached to a lease ends atomically with the lease. Exclusive locks have one holder,
+/// no waiter is skipped or lost, abandoned requests hold nothing, and fencing tokens strictly increase.
 final class LocksMatchModel: CoordinationInvariant {
     static let name = "I42"
     static let summary =
-        "Leases end on time together with everything attached; a lock has one writer or only readers, "
-        + "an election has one leader, and permits are never exceeded; waiters are granted in log "
-        + "order with increasing tokens."
+        "A lease ends on time, together with everything attached to it. A lock has one writer or only "
+        + "readers, an election has one leader, and a semaphore never exceeds its permits. Waiters "
+        + "are granted in log order with increasing fencing tokens."
     private var model = LockReferenceModel()
     private var lastToken: UInt64 = 0
 
@@ -30,7 +30,7 @@ final class LocksMatchModel: CoordinationInvariant {
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, _ term: Term, _ index: LogIndex
     ) throws(Violation) {
         let outcome = applied.ownOutcome
-        // A member may also be evicted for not releasing partitions in time; see I52.
+        // A group member may also be evicted for not releasing its partitions in time; see invariant I52.
         for case .transitioned(.member(_, let member, _, _, .gone)) in ghost.notifications {
             model.remove("member \(member.worker)")
         }
@@ -50,7 +50,9 @@ final class LocksMatchModel: CoordinationInvariant {
                 model.put(key, under: put.lease)
             }
         case (.leasedPut(_, _, _, _, .existing(let id)), .rejected(.coordination(.leaseNotFound))?):
-            try require(model.leases[id] == nil, "entry \(index) does not find lease \(id), which is live")
+            try require(
+                model.leases[id] == nil,
+                "entry \(index) was rejected with lease not found, but lease \(id) is live")
         case (.put(let key, _, _, _), .put?), (.increment(let key, _), .incremented?):
             if key.first == CoordinationClient.keyPrefix { model.put(key, under: nil) }
         case (.delete(let key, _, _, _), .deleted?):
@@ -87,23 +89,34 @@ final class LocksMatchModel: CoordinationInvariant {
         let isApplied = outcome?.isCoordination ?? false
         switch (action, outcome) {
         case (let grant as GrantLease, .coordinated(.lease(.granted(let lease)))?):
-            try require(model.leases[lease.id] == nil, "entry \(index) grants \(lease.id) twice")
+            try require(
+                model.leases[lease.id] == nil, "entry \(index) grants lease \(lease.id), which already exists"
+            )
             model.leases[lease.id] = LockReferenceModel.Lease(
                 isPrivate: false, deletes: grant.terms.end == .delete, lockDelay: grant.terms.lockDelay)
         case (let grant as GrantLease, _):
             let terms = grant.terms
             try require(
-                terms.id.map { model.leases[$0] != nil } ?? false, "entry \(index) does not grant \(terms)")
+                terms.id.map { model.leases[$0] != nil } ?? false,
+                "entry \(index) should have granted a lease but did not; the request was \(terms)")
         case (let renew as RenewLease, .some):
             let (id, isRenewed) = (renew.id, isApplied)
             try require(
                 isRenewed == (model.leases[id] != nil),
-                "entry \(index) \(isRenewed ? "renews" : "does not renew") lease \(id)")
+                """
+                entry \(index) \(isRenewed ? "renews" : "does not renew") lease \(id), but the reference \
+                model expects the opposite
+                """
+            )
         case (let revoke as RevokeLease, .some):
             let (id, isRevoked) = (revoke.id, isApplied)
             try require(
                 isRevoked == (model.leases[id] != nil),
-                "entry \(index) \(isRevoked ? "revokes" : "does not revoke") lease \(id)")
+                """
+                entry \(index) \(isRevoked ? "revokes" : "does not revoke") lease \(id), but the reference \
+                model expects the opposite
+                """
+            )
             model.end(lease: id, hasExpired: false)
         default: break
         }
@@ -125,12 +138,18 @@ final class LocksMatchModel: CoordinationInvariant {
                 }
             try require(
                 reported == verdict,
-                "entry \(index), \(acquisition), resulted in \(reported); expected \(verdict)")
+                """
+                the lock request \(acquisition) in entry \(index) resulted in \(reported); expected \
+                \(verdict)
+                """
+            )
         case let release as ReleaseLock:
             let token = release.token
             let isReleased = model.release(lock, token: token)
             guard case .coordinated(.lock(.released(let reported)))? = outcome else {
-                return try require(!isReleased, "entry \(index) does not release \(lock) with token \(token)")
+                return try require(
+                    !isReleased,
+                    "entry \(index) failed to release \(lock), although the lock is held with token \(token)")
             }
             try require(
                 reported == isReleased,
@@ -138,7 +157,13 @@ final class LocksMatchModel: CoordinationInvariant {
         case let renew as RenewLock:
             let isHeld = model.locks[lock]?.holders.contains { $0.token == renew.token } ?? false
             let isRenewed = if case .coordinated? = outcome { true } else { false }
-            try require(isHeld == isRenewed, "entry \(index), \(action): \(outcome.map { "\($0)" } ?? "")")
+            try require(
+                isHeld == isRenewed,
+                """
+                entry \(index) must renew the lock if and only if its token is current, but \(action) \
+                resulted in \(outcome.map { "\($0)" } ?? "")
+                """
+            )
         case let put as PutSemaphore:
             model.locks[lock, default: LockReferenceModel.LockEntry()].permits = put.permits
         case is BreakLock: model.clear(lock)
@@ -176,23 +201,36 @@ final class LocksMatchModel: CoordinationInvariant {
     private func compare(_ lock: CoordinationGhost.LockSnapshot, _ index: LogIndex) throws(Violation) {
         let name = lock.state.lock
         guard var expected = model.locks[name] else {
-            throw violation("after entry \(index) the store has \(lock.state); expected nothing")
+            throw violation(
+                """
+                after entry \(index) the store has lock state \(lock.state), but the reference model has no \
+                such lock
+                """
+            )
         }
         try require(
             name.kind == .semaphore || lock.holders.allSatisfy { $0.mode == .read }
                 || lock.holders.count == 1,
-            "after entry \(index) \(name) is held by \(lock.holders.map { "\($0.owner) (\($0.mode))" })")
+            """
+            after entry \(index), \(name) has conflicting holders: \
+            \(lock.holders.map { "\($0.owner) (\($0.mode))" })
+            """
+        )
         let (holders, waiters) = (lock.holders.map(\.owner), lock.waiters.map(\.owner))
         try require(
             Set(holders) == Set(expected.holders.map(\.owner)) && holders.count == expected.holders.count,
-            "after entry \(index) \(name) is held by \(holders); expected "
+            "after entry \(index), the holders of \(name) are \(holders); expected "
                 + "\(expected.holders.map(\.owner))")
         try require(
             waiters == expected.queue.map(\.owner),
-            "after entry \(index) \(waiters) wait for \(name); expected \(expected.queue.map(\.owner))")
+            """
+            after entry \(index), the waiters for \(name) are \(waiters); expected \
+            \(expected.queue.map(\.owner))
+            """
+        )
         try require(
             (lock.state.delay == nil) == (expected.delay == nil) && lock.state.permits == expected.permits,
-            "after entry \(index) the store has \(lock.state); expected \(expected)")
+            "after entry \(index) the store has lock state \(lock.state); expected \(expected)")
         expected.delay = lock.state.delay
         for waiter in lock.waiters {
             if let index = expected.waiters.firstIndex(where: { $0.owner == waiter.owner }) {
@@ -206,7 +244,11 @@ final class LocksMatchModel: CoordinationInvariant {
             }
             try require(
                 grant.token > lastToken,
-                "entry \(index) issues token \(grant.token) for \(name) after \(lastToken)")
+                """
+                entry \(index) issues fencing token \(grant.token) for \(name), which is not above the \
+                previous token \(lastToken)
+                """
+            )
             lastToken = grant.token
             expected.holders[position].token = grant.token
             if expected.holders[position].lease == nil {
@@ -222,7 +264,8 @@ final class LocksMatchModel: CoordinationInvariant {
     }
 
     private static func describe(_ keys: [[UInt8]: String?]) -> String {
-        keys.map { "\(String(decoding: $0.key, as: UTF8.self)) under \($0.value ?? "nothing")" }.sorted()
+        keys.map { "\(String(decoding: $0.key, as: UTF8.self)) attached to \($0.value ?? "nothing")" }
+            .sorted()
             .joined(separator: ", ")
     }
 }

@@ -9,7 +9,10 @@ import Store
 final class FencesHold: Invariant {
     static let name = "I43"
     static let summary =
-        "A fenced command is applied if and only if all its tokens are current at that point in the log."
+        """
+        A command that carries fencing tokens is applied if and only if all of those tokens are current at \
+        its position in the log.
+        """
     let eventKinds: SimulationEventKinds = [.firstCommitted, .returned]
 
     private typealias Tokens = [LockID: [UInt64]]
@@ -57,10 +60,14 @@ final class FencesHold: Invariant {
         if case .rejected(.fenceStale(let fence, let current))? = applied.outcome {
             try require(
                 fences.contains(fence),
-                "entry \(index) is rejected because of \(fence), which it does not carry")
+                """
+                entry \(index) is rejected for the stale fencing token \(fence), but its command does not \
+                carry that token
+                """
+            )
             try require(
                 !Self.isHeld(fence, tokens),
-                "entry \(index) is rejected because of \(fence), which is current")
+                "entry \(index) is rejected for the stale fencing token \(fence), but that token is current")
             try require(
                 current == tokens[fence.lock]?.min(),
                 "entry \(index) is rejected with \(current.map { "\($0)" } ?? "nobody") as the holder "
@@ -68,22 +75,22 @@ final class FencesHold: Invariant {
             return try require(
                 before.map { $0.revision == applied.state.revision && $0.count == applied.state.count }
                     ?? true,
-                "entry \(index) is rejected by its fence but changes keys")
+                "entry \(index) is rejected for a stale fencing token but still changes keys")
         }
         guard applied.ownOutcome != nil else { return }
         for fence in fences {
             try require(
                 Self.isHeld(fence, tokens),
-                "entry \(index) is applied with \(fence), but the held tokens are "
-                    + "\(tokens[fence.lock] ?? [])")
+                "entry \(index) is applied with fencing token \(fence), but the lock is held with "
+                    + "tokens \(tokens[fence.lock] ?? [])")
             try require(
                 exclusiveTokens[fence.lock].map { fence.token >= $0 } ?? true,
-                "entry \(index) is applied with \(fence), but a newer token has been issued")
+                "entry \(index) is applied with fencing token \(fence), but a newer token has been issued")
         }
     }
 
-    /// Checks the client's response to a fenced request, which also detects a fence dropped on the way to the
-    /// log.
+    /// Checks the response that a client got to a request with fencing tokens. This also detects a token that
+    /// was dropped before the request reached the log.
     private func check(
         _ operation: OperationRecord, _ fences: [Fence], _ index: LogIndex
     ) throws(Violation) {
@@ -92,8 +99,8 @@ final class FencesHold: Invariant {
         for fence in fences {
             try require(
                 Self.isHeld(fence, tokens),
-                "operation \(operation.number) was applied at \(index) with \(fence), but the held "
-                    + "tokens were \(tokens[fence.lock] ?? [])")
+                "operation \(operation.number) was applied at index \(index) with fencing token "
+                    + "\(fence), but the lock was held with tokens \(tokens[fence.lock] ?? [])")
         }
     }
 

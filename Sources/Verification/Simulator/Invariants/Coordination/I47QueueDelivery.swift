@@ -8,8 +8,8 @@ import Store
 final class QueueDelivery: CoordinationInvariant {
     static let name = "I47"
     static let summary =
-        "No message is lost or delivered after its acknowledgement, out of order, or more often than "
-        + "its queue allows; only its last receiver can acknowledge it."
+        "No queue message is lost. None is delivered out of order, after it was acknowledged, or more "
+        + "often than its queue allows. Only the latest receiver of a message can acknowledge it."
 
     private struct Message {
         var queue: String
@@ -60,7 +60,7 @@ final class QueueDelivery: CoordinationInvariant {
         case (let command as Enqueue, let new as EnqueuedMessage) where new.isNew:
             try require(
                 messages[new.id.number] == nil && !acknowledged.contains(new.id.number),
-                "entry \(index) enqueues a second message \(new.id)")
+                "entry \(index) enqueues a message with id \(new.id), which was already used")
             messages[new.id.number] = Message(
                 queue: command.queue, body: command.message.body, isDelayed: command.message.delay > 0)
         case (let command as PutQueue, _): configured[command.queue] = index
@@ -102,18 +102,30 @@ final class QueueDelivery: CoordinationInvariant {
             received.body == message.body, "entry \(index) delivers \(received.id) with a different body")
         try require(
             receipt.number > lastReceipt,
-            "entry \(index) issues receipt \(receipt.number) after \(lastReceipt)")
+            """
+            entry \(index) issues receipt \(receipt.number), which is not above the previous receipt \
+            \(lastReceipt)
+            """
+        )
         lastReceipt = receipt.number
         if received.source != nil, message.queue != queue {
             // The message moved to a dead-letter queue, which resets its attempt count.
             try require(
                 received.source == message.queue && message.attempts > 0,
-                "entry \(index) delivers \(received.id) as a dead letter, but it was in \(message.queue)")
+                """
+                entry \(index) delivers message \(received.id) as a dead letter, but the message was never \
+                delivered or its source queue should be \(message.queue)
+                """
+            )
             (message.queue, message.attempts, message.deliveredAt) = (queue, 0, .zero)
         }
         try require(
             message.queue == queue,
-            "entry \(index) delivers \(received.id) of \(message.queue) from \(queue)")
+            """
+            entry \(index) delivers message \(received.id) from queue \(queue), but the message belongs to \
+            queue \(message.queue)
+            """
+        )
         try require(
             received.attempt == message.attempts + 1
                 || (message.mayBeUncounted && received.attempt == message.attempts),
@@ -125,7 +137,11 @@ final class QueueDelivery: CoordinationInvariant {
         try require(
             limit == 0 || received.attempt <= limit || message.mayBeUncounted
                 || message.deliveredAt < configured[queue] ?? .zero,
-            "entry \(index) delivers \(received.id) for attempt \(received.attempt) of \(limit)")
+            """
+            entry \(index) delivers message \(received.id) as attempt \(received.attempt), but the queue \
+            allows only \(limit) attempts
+            """
+        )
         if message.attempts == 0, !message.isDelayed, received.source == nil {
             let older = messages.contains {
                 $0.key < id && $0.value.queue == queue && $0.value.attempts == 0 && !$0.value.isDelayed

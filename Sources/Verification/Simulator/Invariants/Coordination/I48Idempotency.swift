@@ -9,7 +9,7 @@ import Store
 final class IdempotencyHolds: Invariant {
     static let name = "I48"
     static let summary =
-        "A request with an idempotency key is applied at most once, and every response to it is the same."
+        "A request with an idempotency key is applied at most once, and every retry gets the same response."
     let eventKinds: SimulationEventKinds = [.firstCommitted]
 
     private struct Known {
@@ -60,7 +60,7 @@ final class IdempotencyHolds: Invariant {
         _ index: LogIndex
     ) throws(Violation) {
         if outcome == .rejected(.cancelled) {
-            // Cancelling a request by id does not cancel other requests with the same key.
+            // Cancelling a request by its id does not cancel other requests with the same idempotency key.
             return try require(
                 cancelled.contains(applied.request) || cancelledKeys.contains(idempotencyKey.key),
                 """
@@ -70,21 +70,29 @@ final class IdempotencyHolds: Invariant {
             )
         }
         if let first = known[idempotencyKey.key] {
-            let what = "entry \(index) with key \(idempotencyKey.key), first used by entry \(first.index),"
+            let what =
+                """
+                entry \(index), whose idempotency key \(idempotencyKey.key) was first used by entry \
+                \(first.index),
+                """
             try require(
                 applied.state.revision == before.revision && applied.state.count == before.count,
-                "\(what) changes keys")
+                "\(what) changes the keyspace although it is a duplicate")
             if idempotencyKey.fingerprint != first.fingerprint {
                 return try require(
                     outcome == .rejected(.keyReused),
                     "\(what) is a different request but resulted in \(outcome)")
             }
             guard case .replayed(let reported, let original) = outcome else {
-                throw violation("\(what) resulted in \(outcome) instead of a replay")
+                throw violation("\(what) resulted in \(outcome) instead of returning the stored outcome")
             }
             try require(
                 reported == first.outcome && original == first.request,
-                "\(what) replays \(reported) of \(original), but the first outcome was \(first.outcome)")
+                """
+                \(what) returns outcome \(reported) of request \(original), but the first outcome was \
+                \(first.outcome)
+                """
+            )
             return
         }
         if outcome.isEmptyResult { return }
@@ -97,7 +105,12 @@ final class IdempotencyHolds: Invariant {
                 """
             )
         case .rejected(.keyReused):
-            throw violation("entry \(index) rejects the unused key \(idempotencyKey.key) as reused")
+            throw violation(
+                """
+                entry \(index) rejects idempotency key \(idempotencyKey.key) as reused, but the key was \
+                never used
+                """
+            )
         default:
             known[idempotencyKey.key] = Known(
                 index: index, request: applied.request, fingerprint: idempotencyKey.fingerprint,
@@ -134,8 +147,8 @@ final class CancelledIsNeverApplied: Invariant {
         if let at = requests[applied.request] ?? command?.idempotencyKey.flatMap({ keys[$0.key] }) {
             return try require(
                 applied.outcome == .rejected(.cancelled),
-                "request \(applied.request) was cancelled at \(at) but was applied at \(index): "
-                    + "\(applied.outcome.map { "\($0)" } ?? "")")
+                "request \(applied.request) was cancelled at index \(at) but was applied at index "
+                    + "\(index): \(applied.outcome.map { "\($0)" } ?? "")")
         }
         if let idempotencyKey = command?.idempotencyKey, applied.isFirst,
             applied.outcome?.isEmptyResult == false
@@ -151,21 +164,36 @@ final class CancelledIsNeverApplied: Invariant {
                 let outcome = observations.store.applied(at: done)?.outcome,
                 outcome != .rejected(.cancelled), outcome != .rejected(.malformedCommand)
             {
-                throw violation("request \(id) is cancelled at \(index) but was applied at \(done)")
+                throw violation(
+                    """
+                    request \(id) is reported as cancelled at index \(index), but it was applied at index \
+                    \(done)
+                    """
+                )
             }
             requests[id] = index
         case (.key(let key, _), .never):
             if let done = keysDone[key] {
-                throw violation("key \(key) is cancelled at \(index) and was used at \(done)")
+                throw violation(
+                    """
+                    idempotency key \(key) is reported as cancelled at index \(index), but its request was \
+                    applied at index \(done)
+                    """
+                )
             }
             keys[key] = index
         case (.id(let id), .known(let record)):
             try require(
                 observations.requests[id] == record.index,
-                "request \(id) is wrongly reported at index \(record.index)")
+                "a cancellation wrongly reports that request \(id) was applied at index \(record.index)")
         case (.key(let key, _), .known(let record)):
             try require(
-                keysDone[key] == record.index, "key \(key) is wrongly reported at index \(record.index)")
+                keysDone[key] == record.index,
+                """
+                a cancellation wrongly reports that the request with idempotency key \(key) was applied at \
+                index \(record.index)
+                """
+            )
         case (_, .expired), (_, .unknown):
             throw violation("entry \(index) fails to cancel \(name): \(state)")
         }

@@ -9,7 +9,10 @@ import Store
 final class BarriersMatchModel: CoordinationInvariant {
     static let name = "I50"
     static let summary =
-        "A barrier opens when its last party arrives, for all at once and never before, or breaks for all."
+        """
+        A barrier releases all parties together when the last one arrives, and never earlier. If it breaks, \
+        it breaks for all parties.
+        """
     private var model = BarrierModel()
     private var leases: Set<String> = []
 
@@ -35,7 +38,7 @@ final class BarriersMatchModel: CoordinationInvariant {
         }
         try require(
             settled == model.ended,
-            "entry \(index) ends the waits \(settled); expected \(model.ended)")
+            "entry \(index) completes the waiting barrier requests \(settled); expected \(model.ended)")
         try compare(ghost, index)
     }
 
@@ -47,7 +50,7 @@ final class BarriersMatchModel: CoordinationInvariant {
             guard let expected = model.apply(action.value, applied.request, leases) else { return }
             try require(
                 BarrierModel.ExpectedResult(outcome) == expected,
-                "entry \(index), \(action), resulted in \(outcome); expected \(expected)")
+                "the command \(action) in entry \(index) resulted in \(outcome); expected \(expected)")
         case .coordinate(.abandon(let request)): model.abandon(request)
         default: break
         }
@@ -66,7 +69,11 @@ final class BarriersMatchModel: CoordinationInvariant {
             }
             try require(
                 model.timeOut(request, expected),
-                "entry \(index) ends the wait of \(request) with \(expected)")
+                """
+                entry \(index) times out the barrier wait of request \(request) with the invalid result \
+                \(expected)
+                """
+            )
             settled[request] = nil
         }
         let known = Set(ghost.barriers.map(\.state.name))
@@ -78,7 +85,7 @@ final class BarriersMatchModel: CoordinationInvariant {
     private func compare(_ ghost: CoordinationGhost, _ index: LogIndex) throws(Violation) {
         try require(
             Set(ghost.barriers.map(\.state.name)) == Set(model.barriers.keys),
-            "after entry \(index) the store has \(ghost.barriers.map(\.state.name)); expected "
+            "after entry \(index) the store has barriers \(ghost.barriers.map(\.state.name)); expected "
                 + "\(model.barriers.keys.sorted())")
         for barrier in ghost.barriers {
             guard let expected = model.barriers[barrier.state.name] else { continue }

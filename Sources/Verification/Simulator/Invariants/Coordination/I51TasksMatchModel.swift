@@ -42,7 +42,8 @@ final class TasksMatchModel: CoordinationInvariant {
         if let work = ghost.work { try compare(work, index) }
     }
 
-    /// Checks that a time rewind keeps ready tasks in order and leaves none due in the future.
+    /// Checks an entry that moves back the wall-clock time recorded in the log. Ready tasks must keep their
+    /// order, and none may be due in the future.
     private func rewindTime(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         var last = (was: Int64.min, is: Int64.min)
         let ready = model.tasks.indices.filter { model.tasks[$0].state == .ready }
@@ -91,7 +92,8 @@ final class TasksMatchModel: CoordinationInvariant {
         default: return
         }
         try require(
-            outcome == expected, "entry \(index), \(action), ends with \(outcome); by the rules \(expected)")
+            outcome == expected,
+            "the command \(action) in entry \(index) resulted in \(outcome); expected \(expected)")
     }
 
     private func claim(
@@ -121,17 +123,17 @@ final class TasksMatchModel: CoordinationInvariant {
         _ name: String, _ capacity: Int, _ labels: [String], _ outcome: Outcome, _ index: LogIndex
     ) throws(Violation) {
         guard case .coordinated(.task(.registered(let worker, let isNew))) = outcome else {
-            throw violation("entry \(index) does not register \(name): \(outcome)")
+            throw violation("entry \(index) should have registered worker \(name) but resulted in \(outcome)")
         }
         let known = model.workers[name]
         try require(
             isNew == (known == nil) && (known == nil || known?.lease == worker.lease),
-            "entry \(index) registers \(worker), \(isNew ? "new" : "known"); expected "
+            "entry \(index) registers \(worker) as a \(isNew ? "new" : "known") worker; expected "
                 + "\(known.map { "\($0)" } ?? "new")")
         model.workers[name] = TaskModel.Member(lease: worker.lease, capacity: capacity, labels: labels)
     }
 
-    /// Adds the tasks that schedules created, at most one each.
+    /// Adds to the model the tasks that schedules created in this entry, at most one per schedule.
     private func addScheduled(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         let added = work.schedules.compactMap { schedule in
             schedule.last.map { (schedule, id: $0.task) }
@@ -141,7 +143,11 @@ final class TasksMatchModel: CoordinationInvariant {
                 .map { !model.tasks[$0].state.isFinal }
             try require(
                 !(schedule.plan.skipsOverlap && isBusy == true),
-                "entry \(index) adds \(id) for \(schedule), whose last task is not finished")
+                """
+                entry \(index) adds task \(id) for schedule \(schedule), which skips overlapping runs and \
+                whose previous task has not finished
+                """
+            )
             try recordNumber(id.number, index)
             _ = model.add(schedule.plan.task, as: id, at: work.time)
             lastOf[schedule.name] = id
@@ -150,7 +156,13 @@ final class TasksMatchModel: CoordinationInvariant {
 
     /// Checks that the number of a new task or claim is higher than all earlier ones.
     private func recordNumber(_ number: UInt64, _ index: LogIndex) throws(Violation) {
-        try require(number > lastNumber, "entry \(index) issues number \(number) after \(lastNumber)")
+        try require(
+            number > lastNumber,
+            """
+            entry \(index) gives a task or claim the number \(number), which is not above the previous \
+            number \(lastNumber)
+            """
+        )
         lastNumber = number
     }
 
@@ -159,7 +171,11 @@ final class TasksMatchModel: CoordinationInvariant {
     private func compare(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
         try require(
             work.tasks.map(\.id) == model.tasks.map(\.id),
-            "after entry \(index) the store has \(work.tasks.map(\.id)); expected \(model.tasks.map(\.id))")
+            """
+            after entry \(index) the store has tasks \(work.tasks.map(\.id)); expected \
+            \(model.tasks.map(\.id))
+            """
+        )
         for (position, task) in work.tasks.enumerated() {
             try require(
                 isSame(task, model.tasks[position]),
@@ -179,7 +195,7 @@ final class TasksMatchModel: CoordinationInvariant {
         }
         try require(
             Dictionary(uniqueKeysWithValues: workers) == model.workers,
-            "after entry \(index) the store has \(work.workers); expected \(model.workers)")
+            "after entry \(index) the store has workers \(work.workers); expected \(model.workers)")
     }
 
     private func isSame(_ task: TaskRecord, _ expected: TaskModel.Item) -> Bool {

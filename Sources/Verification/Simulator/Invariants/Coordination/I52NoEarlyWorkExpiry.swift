@@ -3,9 +3,10 @@ import NodeCore
 import Primitives
 import Store
 
-/// Work never expires early in true time (``TimedSpan``), whatever happens to wall clocks. This covers claims
-/// on tasks and job parts since their last heartbeat, task delays and retry backoff, a group member's TTL and
-/// revocation time, and the TTL of logged messages. I37 covers claims that end with their worker's lease.
+/// Timeouts never expire early in the simulator's true time (``TimedSpan``), whatever happens to wall clocks.
+/// This covers claims on tasks and job parts since their last heartbeat, task delays and retry backoff, a
+/// group member's TTL and revocation time, and the TTL of inbox messages. I37 covers claims that end with
+/// their worker's lease.
 final class NoEarlyWorkExpiry: DurationInvariant {
     static let name = "I52"
     static let summary =
@@ -28,10 +29,10 @@ final class NoEarlyWorkExpiry: DurationInvariant {
     private var claims: [UInt64: Claim] = [:]
     /// Claims on job parts by token.
     private var parts: [UInt64: TimedSpan] = [:]
-    /// Keyed by worker name.
+    /// The timeouts of each group member, by worker name.
     private var members: [String: Member] = [:]
     private var delays: [TaskID: TimedSpan] = [:]
-    /// Keyed by message number.
+    /// The TTL of each inbox message, by message number.
     private var messages: [UInt64: TimedSpan] = [:]
 
     func check(
@@ -72,7 +73,8 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         case (let claim as ClaimTasks, .claimed(let tasks)):
             let lease = work?.workers.first { $0.name == claim.worker }?.lease
             for task in tasks {
-                // A node that was down during the delay falls back to wall-clock time.
+                // A node that was down during the delay uses the task's wall-clock due time instead, so check
+                // only tasks that are not yet due by that time.
                 let due = work?.tasks.first { $0.id == task.id }?.due
                 if let delay = delays.removeValue(forKey: task.id), let work, due ?? work.time > work.time {
                     try require(delay, elapsedAt: now, "the delay of \(task.id)")
@@ -116,7 +118,7 @@ final class NoEarlyWorkExpiry: DurationInvariant {
             switch step {
             case .part(_, _, _, let token, _, _, .timedOut):
                 if let time = parts.removeValue(forKey: token) {
-                    try require(time, elapsedAt: now, "the claim of a part with token \(token)")
+                    try require(time, elapsedAt: now, "the claim on a job part with token \(token)")
                 }
             case .member(_, let member, _, _, .told):
                 members[member.worker]?.revocation = TimedSpan(
@@ -126,13 +128,14 @@ final class NoEarlyWorkExpiry: DurationInvariant {
             case .member(_, let member, _, _, .gone):
                 guard let ended = members.removeValue(forKey: member.worker), isFiring else { continue }
                 if let revocation = ended.revocation, hasElapsed(revocation, now) { continue }
-                try require(ended.time, elapsedAt: now, "the membership of \(member.worker)")
+                try require(ended.time, elapsedAt: now, "the group membership of \(member.worker)")
             default: break
             }
         }
     }
 
-    /// Checks the claims that ended. Unless the entry is a timer firing, a client ended them.
+    /// Checks that no task claim timed out early. Only an entry that fires timers can time out a claim; in
+    /// other entries, a client ended the claim.
     private func compare(
         _ work: WorkGhost, _ leases: Set<String>, _ isFiring: Bool, _ now: EntryTime
     ) throws(Violation) {
@@ -141,7 +144,7 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         for (token, claim) in claims.sorted(by: { $0.key < $1.key }) where !current.contains(token) {
             let isWorkerGone = claim.lease.map { !leases.contains($0) } ?? false
             if isFiring, !isWorkerGone {
-                try require(claim.time, elapsedAt: now, "the claim with token \(token)")
+                try require(claim.time, elapsedAt: now, "the task claim with token \(token)")
             }
             claims[token] = nil
         }

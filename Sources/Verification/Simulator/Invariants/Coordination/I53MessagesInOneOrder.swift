@@ -9,7 +9,10 @@ import Store
 final class MessagesInOneOrder: CoordinationInvariant {
     static let name = "I53"
     static let summary =
-        "Every inbox holds each logged message once, in log order, until it is taken or expires."
+        """
+        Every message sent through the Raft log stays in its inbox exactly once, in log order, until it is \
+        consumed or expires.
+        """
 
     private struct StoredMessage: Equatable {
         var number: UInt64
@@ -52,11 +55,16 @@ final class MessagesInOneOrder: CoordinationInvariant {
         case let register as RegisterParticipant:
             let name = register.name
             guard case .coordinated(.participant(.registered(let participant, _, let isNew))) = outcome else {
-                throw violation("entry \(index) does not register \(name): \(outcome)")
+                throw violation(
+                    "entry \(index) should have registered participant \(name) but resulted in \(outcome)")
             }
             try require(
                 isNew == (participants[name] == nil),
-                "entry \(index) registers \(name) as \(isNew ? "new" : "known")")
+                """
+                entry \(index) wrongly reports participant \(name) as \(isNew ? "new" : "known") when \
+                registering it
+                """
+            )
             participants[name] = participant.lease
         case let remove as RemoveParticipant:
             let name = remove.name
@@ -66,7 +74,11 @@ final class MessagesInOneOrder: CoordinationInvariant {
                     == (isKnown
                         ? .coordinated(.participant(.removed(name)))
                         : .rejected(.coordination(.participant(.notFound(name))))),
-                "entry \(index) removes \(name), \(isKnown ? "known" : "not known"): \(outcome)")
+                """
+                entry \(index) removes participant \(name), which is \(isKnown ? "known" : "not known") to \
+                the reference model, with the unexpected outcome \(outcome)
+                """
+            )
         case let action as SendLoggedMessage: try send(action.message, outcome, request, index)
         case let acknowledge as AcknowledgeInbox:
             let (name, numbers) = (acknowledge.inbox, acknowledge.numbers)
@@ -75,7 +87,11 @@ final class MessagesInOneOrder: CoordinationInvariant {
             let count = before - (inboxes[name]?.count ?? 0)
             try require(
                 outcome == .coordinated(.participant(.consumed(count))),
-                "entry \(index) takes \(numbers) from \(name): \(outcome); expected \(count)")
+                """
+                entry \(index) acknowledges messages \(numbers) in inbox \(name) with outcome \(outcome); \
+                expected \(count) messages to be consumed
+                """
+            )
         default: break
         }
     }
@@ -88,11 +104,17 @@ final class MessagesInOneOrder: CoordinationInvariant {
             let rejection = ParticipantRejection.notFound(outgoing.to[0].inbox)
             return try require(
                 outcome == .rejected(.coordination(.participant(rejection))),
-                "entry \(index) has no known recipient but resulted in \(outcome)")
+                """
+                entry \(index) sends a message with no known recipient and should be rejected, but resulted \
+                in \(outcome)
+                """
+            )
         }
         guard case .coordinated(.participant(.sent(let deliveries))) = outcome,
             deliveries.count == outgoing.to.count
-        else { throw violation("entry \(index) does not send \(outgoing): \(outcome)") }
+        else {
+            throw violation("entry \(index) should have sent message \(outgoing) but resulted in \(outcome)")
+        }
         for (position, recipient) in outgoing.to.enumerated() {
             guard case .stored(let number) = deliveries[position] else {
                 try require(
@@ -103,7 +125,12 @@ final class MessagesInOneOrder: CoordinationInvariant {
             try require(
                 isKnown[position], "entry \(index) stores a message for the unknown recipient \(recipient)")
             try require(
-                number > lastNumber, "entry \(index) issues message number \(number) after \(lastNumber)")
+                number > lastNumber,
+                """
+                entry \(index) issues message number \(number), which is not above the previous number \
+                \(lastNumber)
+                """
+            )
             lastNumber = number
             inboxes[recipient.inbox, default: []].append(
                 StoredMessage(

@@ -9,7 +9,10 @@ import Store
 final class PartitionsHaveOneWorker: Invariant {
     static let name = "I54"
     static let summary =
-        "A partition of a group has one worker at a time, provided that members stop on time."
+        """
+        Each partition of a group is processed by at most one worker at a time, provided that members stop \
+        working by their deadlines.
+        """
     let eventKinds: SimulationEventKinds = [.invoked, .returned]
 
     /// A member's view of its own state.
@@ -43,7 +46,8 @@ final class PartitionsHaveOneWorker: Invariant {
         }
     }
 
-    /// A member stops working before it sends the request that says so.
+    /// Handles the start of a request. A member stops working on partitions before it sends the request that
+    /// gives them up.
     private func begin(_ action: any Action) {
         switch action {
         case let put as PutGroup: revocationTime = put.revocationTimeout ?? revocationTime
@@ -98,8 +102,9 @@ final class PartitionsHaveOneWorker: Invariant {
             let shared = member.active.intersection(otherMember.active)
             try require(
                 shared.isEmpty,
-                "\(name) works on \(member.active.sorted()) since generation \(member.generation), and "
-                    + "\(other) on \(otherMember.active.sorted()) since \(otherMember.generation)")
+                "two workers process the same partition: \(name) has had partitions "
+                    + "\(member.active.sorted()) since generation \(member.generation), and \(other) has "
+                    + "had \(otherMember.active.sorted()) since generation \(otherMember.generation)")
         }
     }
 }

@@ -41,7 +41,13 @@ final class JobsMatchModel: CoordinationInvariant {
             case (let begin as BeginJob, .coordinated(.job(.started(let id, let parts)))):
                 let new = begin.job
                 try recordNumber(id.number, index)
-                try require(Int(parts) == new.parts.count, "entry \(index) begins \(id) with \(parts) parts")
+                try require(
+                    Int(parts) == new.parts.count,
+                    """
+                    entry \(index) creates job \(id) with \(parts) parts, which differs from the number \
+                    requested
+                    """
+                )
                 jobs[id] = Job(new: new, parts: Array(repeating: Part(), count: new.parts.count))
             case (let action as ClaimPart, .coordinated(.job(.claimed(let part)))):
                 try claim(part, of: action.id, by: action.worker, index)
@@ -49,7 +55,7 @@ final class JobsMatchModel: CoordinationInvariant {
                 let expected = apply(action)
                 try require(
                     outcome.isAsExpected(expected),
-                    "entry \(index), \(action), ends with \(outcome); by the rules "
+                    "the command \(action) in entry \(index) resulted in \(outcome); expected "
                         + (expected.map { "\($0)" } ?? "success"))
             }
         }
@@ -66,7 +72,13 @@ final class JobsMatchModel: CoordinationInvariant {
         }
         let isOpen = job.parts.contains { $0.result == nil && $0.claims.isEmpty }
         guard let claimed else {
-            return try require(!isOpen, "entry \(index) gives \(worker) no part of \(id), though one is open")
+            return try require(
+                !isOpen,
+                """
+                entry \(index) assigns no part of job \(id) to worker \(worker), although a part is waiting \
+                for a worker
+                """
+            )
         }
         try recordNumber(claimed.token, index)
         let part = job.parts[Int(claimed.part)]
@@ -75,8 +87,9 @@ final class JobsMatchModel: CoordinationInvariant {
         let isHelped = part.claims.count == 1 && !part.claims.values.contains(worker)
         try require(
             claimed.isBackup ? !isOpen && isHelped : part.claims.isEmpty,
-            "entry \(index) gives \(worker) part \(claimed.part) of \(id), which is claimed by \(part.claims)"
-                + (isOpen ? ", and another is open" : ""))
+            "entry \(index) assigns part \(claimed.part) of job \(id) to worker \(worker), but the part's "
+                + "existing claims are \(part.claims)"
+                + (isOpen ? ", and some part still has no worker" : ""))
         jobs[id]?.parts[Int(claimed.part)].claims[claimed.token] = worker
     }
 
@@ -133,7 +146,13 @@ final class JobsMatchModel: CoordinationInvariant {
 
     /// Checks that the number of a new job or claim is higher than all earlier ones.
     private func recordNumber(_ number: UInt64, _ index: LogIndex) throws(Violation) {
-        try require(number > lastNumber, "entry \(index) issues number \(number) after \(lastNumber)")
+        try require(
+            number > lastNumber,
+            """
+            entry \(index) gives a job or claim the number \(number), which is not above the previous number \
+            \(lastNumber)
+            """
+        )
         lastNumber = number
     }
 
@@ -142,7 +161,7 @@ final class JobsMatchModel: CoordinationInvariant {
     private func compare(_ ghost: JobGhost, _ index: LogIndex) throws(Violation) {
         try require(
             ghost.jobs.map(\.id) == jobs.keys.sorted(),
-            "after entry \(index) the store has \(ghost.jobs.map(\.id)); expected \(jobs.keys.sorted())")
+            "after entry \(index) the store has jobs \(ghost.jobs.map(\.id)); expected \(jobs.keys.sorted())")
         for record in ghost.jobs {
             guard let job = jobs[record.id] else { continue }
             let claimed = job.parts.count { !$0.claims.isEmpty }

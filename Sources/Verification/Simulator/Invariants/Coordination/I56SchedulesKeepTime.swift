@@ -3,9 +3,10 @@ import NodeCore
 import Primitives
 import Store
 
-/// A schedule adds a task when the log's time reaches one of its minutes, and is next due at the following
-/// one. So no occurrence fires twice, regardless of leader changes and clock adjustments. The log's time is
-/// the highest that any leader has recorded, unless a leader rewinds it. I51 checks the added task.
+/// A schedule adds a task when the wall-clock time recorded in the log reaches a scheduled minute, and then
+/// becomes due at the next scheduled minute. So no occurrence fires twice, regardless of leader changes and
+/// clock adjustments. The recorded time is the highest that any leader has written, unless a leader
+/// explicitly moves it back. I51 checks the added task.
 final class SchedulesKeepTime: CoordinationInvariant {
     static let name = "I56"
     static let summary = "A schedule adds at most one task per occurrence, and never early."
@@ -22,7 +23,11 @@ final class SchedulesKeepTime: CoordinationInvariant {
             if ghost.rewindsTime {
                 try require(
                     known?.last?.task == schedule.last?.task && schedule.next <= known?.next ?? schedule.next,
-                    "entry \(index) rewinds time and changes \(known.map { "\($0)" } ?? "") to \(schedule)")
+                    """
+                    entry \(index) moves the log's wall-clock time back and wrongly changes schedule \
+                    \(known.map { "\($0)" } ?? "") to \(schedule)
+                    """
+                )
                 continue
             }
             guard known?.next != schedule.next else {
@@ -35,7 +40,11 @@ final class SchedulesKeepTime: CoordinationInvariant {
             if ghost.isFiring, let known {
                 try require(
                     known.next <= work.time,
-                    "entry \(index) fires \(known) early, at \(work.time.milliseconds) ms")
+                    """
+                    entry \(index) fires schedule \(known) before it is due, at wall-clock time \
+                    \(work.time.milliseconds) ms
+                    """
+                )
                 try require(
                     schedule.last?.time == work.time || schedule.skipped == known.skipped + 1,
                     """
@@ -48,7 +57,11 @@ final class SchedulesKeepTime: CoordinationInvariant {
             let period = Int64(minutes) * 60_000
             try require(
                 schedule.next.milliseconds == (work.time.milliseconds / period + 1) * period,
-                "after entry \(index), at \(work.time.milliseconds) ms, \(schedule) has the wrong due time")
+                """
+                after entry \(index), at wall-clock time \(work.time.milliseconds) ms, schedule \(schedule) \
+                has the wrong next due time
+                """
+            )
         }
     }
 }

@@ -1,9 +1,9 @@
 import Primitives
 import Store
 
-// An independent implementation of leases, leased keys and locks, written from Coordination.md and using
-// lists instead of rows. Timer numbers and fencing tokens are arbitrary identifiers and are copied from the
-// store; everything else is computed.
+// An independent implementation of leases, leased keys and locks, written from Coordination.md. It keeps its
+// state in plain lists rather than in store records. Timer numbers and fencing tokens are arbitrary
+// identifiers and are copied from the store; everything else is computed.
 
 /// The reference model of leases, locks, elections and semaphores.
 struct LockReferenceModel {
@@ -20,7 +20,7 @@ struct LockReferenceModel {
         var mode: LockMode
         var permits: UInt64
         var priority: UInt64
-        /// Nil if the party gets a private lease when it is granted the lock.
+        /// The lease to hold the lock under, or nil if the store creates a lease when it grants the lock.
         var lease: String?
         var token: UInt64 = 0
         /// The timer for the wait timeout.
@@ -79,7 +79,7 @@ struct LockReferenceModel {
         }
     }
 
-    /// Ends a private lease once nothing is attached to it.
+    /// Ends a lease that the store created implicitly, once nothing is attached to it.
     mutating func endIfUnused(_ id: String?) {
         guard let id, let lease = leases[id], lease.isPrivate, !keys.values.contains(id),
             !locks.values.contains(where: { $0.holders.contains { $0.lease == id } })

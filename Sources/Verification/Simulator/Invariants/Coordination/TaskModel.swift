@@ -1,9 +1,9 @@
 import Primitives
 import Store
 
-// An independent implementation of tasks and workers, written from Coordination.md and using lists instead of
-// rows. Task, timer and claim numbers are arbitrary identifiers and are copied from the store; everything
-// else is computed.
+// An independent implementation of tasks and workers, written from Coordination.md. It keeps its state in
+// plain lists rather than in store records. Task, timer and claim numbers are arbitrary identifiers and are
+// copied from the store; everything else is computed.
 
 /// The reference model of tasks and workers.
 struct TaskModel {
@@ -19,9 +19,10 @@ struct TaskModel {
         var isDelayed = false
         /// The timer for the delay or the claim timeout, or zero until the store reports its number.
         var timer: UInt64 = 0
-        /// The log time from which the task may be claimed.
+        /// The earliest time at which the task may be claimed, in milliseconds of the wall-clock time
+        /// recorded in the log.
         var due: Int64
-        /// The last claim, and whether its worker was registered.
+        /// The token and worker of the task's latest claim, and whether that worker was registered.
         var token: UInt64 = 0
         var worker = ""
         var isRegistered = false
@@ -48,7 +49,7 @@ struct TaskModel {
 
     // MARK: Commands
 
-    /// Adds a task, using `id` if it is new.
+    /// Adds a task with the given `id`, unless a task with the same deduplication key exists.
     mutating func add(_ new: NewTask, as id: TaskID, at time: WallTime) -> Outcome {
         if let dedupe = new.dedupe, let first = tasks.first(where: { $0.new.dedupe == dedupe }) {
             return .coordinated(.task(.added(first.id, first.state, isNew: false)))

@@ -2,9 +2,9 @@ import Consensus
 import Primitives
 import Store
 
-// Time measurement for the invariants that forbid early expiry. A duration is the true time between the
-// creation of the entries that start and end it. Node clocks may run 5% fast, so the minimum is reduced by
-// that much, and by a millisecond for rounding.
+// Time measurement for the invariants that forbid early expiry. A duration is measured in the simulator's
+// true time, between the creation of the log entries that start and end it. Node clocks may run 5% fast, so a
+// duration may be 5% shorter than requested, and another millisecond shorter because of rounding.
 
 /// An entry's index and its creation time, if known.
 struct EntryTime {
@@ -40,7 +40,7 @@ extension Invariant {
         guard let since = span.since, let createdAt = now.createdAt else { return }
         try require(
             hasElapsed(span, now),
-            "\(what) should last \(span.milliseconds) ms, but entry \(now.index) ends it after "
+            "\(what) should last \(span.milliseconds) ms, but entry \(now.index) ends it after only "
                 + "\((createdAt - since).microseconds) us")
     }
 }

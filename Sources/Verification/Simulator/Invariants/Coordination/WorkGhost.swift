@@ -7,11 +7,11 @@ struct WorkGhost: Sendable {
     var tasks: [TaskRecord]
     var workers: [Worker]
     var schedules: [Schedule]
-    /// The log's time.
+    /// The wall-clock time recorded in the log as of this entry.
     var time: WallTime
 
-    /// Returns nil if the command is unrelated to tasks. If such a command changes them anyway, the next
-    /// related command reveals it.
+    /// Returns nil if the command is unrelated to tasks. If an unrelated command wrongly changes tasks, the
+    /// check after the next task command detects the change.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any TaskAction: break
@@ -29,7 +29,7 @@ struct WorkGhost: Sendable {
 struct JobGhost: Sendable {
     /// Sorted by id.
     var jobs: [JobRecord]
-    /// Keyed by job and part.
+    /// The result of each finished job part, by job id and part number.
     var results: [JobID: [UInt32: [UInt8]]] = [:]
 
     /// Returns nil if the command is unrelated to jobs.

@@ -57,7 +57,8 @@ final class DurableBeforeAcknowledged: Invariant {
     private func holds(
         _ node: NodeGhost, _ index: LogIndex, _ observations: ClusterObservations, _ source: any NodeSource
     ) -> (isHeld: Bool, text: String) {
-        // A minority of disks may be faulty, so for those, count what they reported as durable.
+        // A minority of disks may be faulty. For a faulty disk, use the state that it reported as durable
+        // rather than its actual contents.
         if node.hasSilentDiskFault || node.lost != nil {
             return (node.holds(index, of: observations.committedLog), "has a bad disk")
         }

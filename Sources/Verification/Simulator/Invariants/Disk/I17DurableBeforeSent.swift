@@ -33,15 +33,23 @@ final class DurableBeforeSent: Invariant {
         else { return }
         try require(
             index <= max(node.disk.log.lastIndex, node.disk.checkpointed),
-            "\(node.name) acknowledges \(index); its log is durable up to \(node.disk.log.last)")
+            """
+            \(node.name) acknowledges entries up to index \(index), but its log is durable only up to \
+            \(node.disk.log.last)
+            """
+        )
         guard let leader = observations.leaders[message.term].map({ observations.nodes[$0] }),
-            // After a restart the leader may have a shorter log, but it then no longer leads that term and
-            // ignores the response.
+            // Compare logs only while the leader still leads that term. After a restart it may have a shorter
+            // log, and it ignores the response.
             leader.now.role == .leader, leader.now.term == message.term, leader.isAlive,
             leader.memory.base.index <= index
         else { return }
         try require(
             node.disk.holds(index, of: leader.memory),
-            "\(node.name) acknowledges \(index) to \(leader.name), whose log differs up to that index")
+            """
+            \(node.name) acknowledges entries up to index \(index) to leader \(leader.name), but their logs \
+            differ at or before that index
+            """
+        )
     }
 }

@@ -4,17 +4,17 @@ import Primitives
 import Replication
 import WAL
 
-/// A restart recovers everything that was durable, plus a prefix of the writes in flight at the crash: whole
-/// persists first, then some entries of the next one. Recovery truncates a torn tail and nothing before it.
-/// Nodes with faulty disks are exempt, because other nodes must hold what they lost.
+/// A restart recovers everything that was durable, plus a prefix of the disk writes in flight at the crash:
+/// some complete writes, then some entries of the next write. Recovery truncates a torn tail and nothing
+/// before it. Nodes with faulty disks are exempt, because other nodes must hold the data that they lost.
 ///
 /// The check also samples a running node's disk as a power failure would leave it. The log that the real
 /// recovery code reads must contain everything reported as durable.
 final class NothingDurableIsLost: Invariant {
     static let name = "I44"
     static let summary =
-        "Everything reported as durable survives a crash; anything beyond it is a prefix of the writes "
-        + "in flight."
+        "Everything reported as durable survives a crash. Any additional data that survives is a "
+        + "prefix of the writes that were in flight."
     let eventKinds: SimulationEventKinds = [.started, .durable, .disk]
     private var random: SeededRandom
     private var untilNext: UInt64
@@ -35,10 +35,11 @@ final class NothingDurableIsLost: Invariant {
             try checkHardState(node, term: node.now.term, vote: node.now.vote)
             try require(
                 Self.explains(node.memory, node),
-                "\(node.name) starts with a log up to \(node.memory.last), but it was durable up to "
-                    + "\(node.disk.log.last) with \(node.pending.count) persists in flight")
+                "\(node.name) restarted with a log ending at \(node.memory.last), but before the crash "
+                    + "its log was durable up to \(node.disk.log.last) with \(node.pending.count) disk "
+                    + "writes in flight")
         case .disk(let index, let turn):
-            // A power failure is most dangerous just after the log's prefix was removed.
+            // Simulate a power failure just after each log compaction, when it is most likely to lose data.
             guard turn.reports.contains(where: { if case .compact = $0 { true } else { false } }) else {
                 return
             }
@@ -100,7 +101,7 @@ final class NothingDurableIsLost: Invariant {
                 raft.term(at: last.index) == last.term || raft.firstIndex > last.index
                 || raft.lastPosition.index == raft.snapshot.position.index
             if isKept { return }
-            reason = "\(raft.firstIndex)...\(raft.lastPosition) is left"
+            reason = "only entries \(raft.firstIndex)...\(raft.lastPosition) would remain"
         } catch let error as Violation {
             throw error
         } catch {

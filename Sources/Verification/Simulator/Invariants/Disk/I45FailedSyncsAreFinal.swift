@@ -27,7 +27,7 @@ final class FailedSyncsAreFinal: Invariant {
             if let failure = failed[index], failure.life == node.incarnation {
                 try require(
                     !isDurable,
-                    "a sync of \(node.name)'s log failed, but it reports later writes as durable")
+                    "a sync of \(node.name)'s log failed, but the node still reports later writes as durable")
             }
             let count = Self.failures(index, observations)
             if count > seen[index] ?? 0 {

@@ -4,13 +4,16 @@ import Primitives
 import Replication
 import Store
 
-/// A leader that is low on disk space and cannot transfer leadership definitively rejects writes that consume
-/// space. I3, I17 and I17m check that it does not acknowledge or vote without persisting, and V6 checks that
-/// it recovers.
+/// A leader that is low on disk space and cannot transfer leadership rejects writes that consume space, and
+/// reports them as definitely not applied. I3, I17 and I17m check that such a node does not acknowledge or
+/// vote without persisting, and V6 checks that it recovers.
 final class FullDisksRejectWrites: Invariant {
     static let name = "I46"
     static let summary =
-        "A node that is low on disk space and must lead definitively rejects writes that consume space."
+        """
+        A leader that is low on disk space and cannot transfer leadership rejects writes that consume space, \
+        and reports them as definitely not applied.
+        """
     let eventKinds: SimulationEventKinds = [.event, .client, .turnEnded]
     private var node: Int?
     private var tokens: [UInt64] = []

@@ -7,7 +7,10 @@ import Primitives
 final class AbstainAfterStateLoss: Invariant {
     static let name = "I59"
     static let summary =
-        "A node that restarts with lost state abstains and acknowledges only committed entries."
+        """
+        A node that restarts after losing durable state abstains from voting and acknowledges only committed \
+        entries.
+        """
     let eventKinds: SimulationEventKinds = [.started, .sentLog]
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -17,17 +20,23 @@ final class AbstainAfterStateLoss: Invariant {
             guard node.hasSilentDiskFault, !node.disk.isRecovered(in: node.now, node.memory) else { return }
             try require(
                 node.now.abstains,
-                "\(node.name) starts with a log up to \(node.memory.last), had one up to "
-                    + "\(node.disk.log.last), and does not abstain")
+                "\(node.name) lost durable state but does not abstain from voting: it restarted with a "
+                    + "log ending at \(node.memory.last), and its durable log ended at "
+                    + "\(node.disk.log.last)")
         case .sent(let position, let message):
             let node = observations.nodes[position]
-            // A removed node has lost nothing, and its earlier acknowledgements may still be in flight.
+            // Skip a removed node: it abstains without having lost state, and its earlier acknowledgements
+            // may still be in flight.
             guard node.now.abstains, !node.isRemoved, case .appendResponse(let response) = message.body,
                 case .matched(let index) = response.outcome
             else { return }
             try require(
                 index <= node.now.commit,
-                "\(node.name) abstains but acknowledges \(index), above its commit index \(node.now.commit)")
+                """
+                \(node.name) may have lost state but acknowledges index \(index), above its commit index \
+                \(node.now.commit)
+                """
+            )
         default: break
         }
     }

@@ -28,7 +28,7 @@ final class WatchesDeliverAll: Invariant {
         var unreadBytes = 0
         /// Whether to notify the watch table once the consumer has read everything.
         var reportsDrain = false
-        /// The number of changes received so far of the revision after `delivered`.
+        /// The number of changes received so far that belong to the revision following `delivered`.
         var partialCount = 0
     }
 
@@ -145,14 +145,18 @@ final class WatchesDeliverAll: Invariant {
                 guard let index = consumers.firstIndex(where: { $0.token == token }) else { continue }
                 consumers[index].unread.append(chunk)
                 consumers[index].unreadBytes += chunk.count
-            case .end(let token): throw violation("stream \(token) ended unexpectedly")
+            case .end(let token): throw violation("watch stream \(token) ended unexpectedly")
             case .compacted(let token, _, let compact, _):
                 guard let index = consumers.firstIndex(where: { $0.token == token }) else { continue }
                 try read(index, observations)
                 let delivered = consumers[index].delivered
                 try require(
                     delivered < compact,
-                    "compaction at \(compact) was reported to a consumer that had reached \(delivered)")
+                    """
+                    a watcher was told that revision \(compact) was compacted, although it had already \
+                    reached revision \(delivered)
+                    """
+                )
                 detach(index)
                 attach(index, to: node, observations)
             }
@@ -196,21 +200,27 @@ final class WatchesDeliverAll: Invariant {
 
     // MARK: Checks
 
-    /// Checks the revision and the number of changes in one line. Other tests cover the line's contents.
+    /// Checks the revision and the number of changes in one line of a watch stream. Other tests cover the
+    /// line's contents.
     private func check(_ chunk: [UInt8], _ index: Int, _ observations: ClusterObservations) throws(Violation)
     {
         let delivered = consumers[index].delivered
         if let bookmark = Self.number(after: "{\"bookmark\":", in: chunk) {
-            try require(bookmark >= delivered, "bookmark \(bookmark) arrived after revision \(delivered)")
             try require(
-                consumers[index].partialCount == 0, "bookmark \(bookmark) arrived in the middle of a revision"
+                bookmark >= delivered,
+                "a watch bookmark for revision \(bookmark) arrived after the later revision \(delivered)")
+            try require(
+                consumers[index].partialCount == 0,
+                "a watch bookmark for revision \(bookmark) arrived between the changes of one revision"
             )
             try skip(index, upTo: bookmark, observations)
             return
         }
         guard let revision = Self.number(after: "{\"revision\":", in: chunk) else { return }
-        let name = "consumer \(index) on node \(consumers[index].node.map { "\($0 + 1)" } ?? "none")"
-        try require(revision > delivered, "\(name) received revision \(revision) after \(delivered)")
+        let name = "watcher \(index) on node \(consumers[index].node.map { "\($0 + 1)" } ?? "none")"
+        try require(
+            revision > delivered,
+            "\(name) received revision \(revision) after it had already reached revision \(delivered)")
         let newest = observations.store.keyspace.revision
         try require(
             revision <= newest, "\(name) received revision \(revision), but only \(newest) is committed")
@@ -232,9 +242,9 @@ final class WatchesDeliverAll: Invariant {
         while consumers[index].delivered < revision {
             let next = consumers[index].delivered.next
             let missing = changes(of: next, for: index, observations) ?? 0
-            try require(missing == 0, "consumer \(index) missed revision \(next)")
+            try require(missing == 0, "watcher \(index) missed revision \(next)")
             try require(
-                consumers[index].partialCount == 0, "consumer \(index) received only part of revision \(next)"
+                consumers[index].partialCount == 0, "watcher \(index) received only part of revision \(next)"
             )
             consumers[index].delivered = next
         }

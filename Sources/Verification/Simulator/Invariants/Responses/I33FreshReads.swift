@@ -27,7 +27,7 @@ final class FreshReads: Invariant {
         case .client(let index, .readable(let token)):
             let node = observations.nodes[index]
             guard let known = begun[index]?.removeValue(forKey: token) else {
-                throw violation("\(node.name) served read \(token), which is not pending")
+                throw violation("\(node.name) served read \(token), but no read with that id was pending")
             }
             try require(
                 node.now.applied >= known,
@@ -52,8 +52,8 @@ final class FreshReads: Invariant {
             guard !operation.action.isStale else { return }
             try require(
                 revision >= before,
-                "operation \(operation.number) read at revision \(revision) of n\(operation.node + 1), "
-                    + "but \(before) was reported before it began")
+                "operation \(operation.number) read revision \(revision) from n\(operation.node + 1), "
+                    + "but a client had already seen revision \(before) before the read began")
         case .refused, .unknown: break
         }
     }

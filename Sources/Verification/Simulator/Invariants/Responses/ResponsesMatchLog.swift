@@ -20,7 +20,7 @@ final class ResponsesMatchLog: Invariant {
                 throw violation(
                     "\(node.name) responded to request \(request), which "
                         + (observations.requests[request].map {
-                            "is committed at \($0) but not applied there"
+                            "is committed at index \($0) but not yet applied on that node"
                         }
                             ?? "is not committed"))
             }
@@ -89,7 +89,7 @@ final class ResponsesMatchLog: Invariant {
     }
 }
 
-/// Clients can rely on `"applied": "no"`.
+/// A write whose error response says `"applied": "no"` is never committed.
 final class RejectedWritesNeverCommit: Invariant {
     static let name = "refusals"
     static let summary = "A write that was definitively rejected is never committed."
@@ -116,7 +116,7 @@ final class RejectedWritesNeverCommit: Invariant {
                 if let request = observations.store.applied(at: index)?.request,
                     let context = rejected[request]
                 {
-                    throw violation("request \(request) is committed at \(index), but \(context)")
+                    throw violation("request \(request) is committed at index \(index), but \(context)")
                 }
                 index = index.next
             }
@@ -129,7 +129,7 @@ final class RejectedWritesNeverCommit: Invariant {
     {
         rejected[request] = context
         if let index = observations.requests[request] {
-            throw violation("request \(request) was committed at \(index), and then \(context)")
+            throw violation("request \(request) was committed at index \(index), and then \(context)")
         }
     }
 }

@@ -9,8 +9,8 @@ final class EqualStates: Invariant {
     static let name = "I19"
     static let summary = "At the same index all replicas hold the same state, bit for bit."
     let eventKinds: SimulationEventKinds = [.applied, .started, .ended]
-    /// The number of records read for digests, and the budget for it, so that large stores are digested less
-    /// often.
+    /// The number of records read to compute digests so far (`spent`) and the limit on that number
+    /// (`allowed`). The limit makes digests of large stores less frequent.
     private var spent = 0
     private var allowed = 100_000
 
@@ -34,8 +34,8 @@ final class EqualStates: Invariant {
         let expected = observations.store.state(at: node.now.applied)
         if expected == node.now.state { return }
         throw violation(
-            "\(node.name) has applied \(node.now.applied) and holds \(node.now.state); expected "
-                + "\(expected.map { "\($0)" } ?? "nothing yet")")
+            "at applied index \(node.now.applied), \(node.name) has store state \(node.now.state); "
+                + "expected \(expected.map { "\($0)" } ?? "nothing yet")")
     }
 
     private func compareDigests(_ node: NodeGhost, _ observations: ClusterObservations) throws(Violation) {
@@ -45,8 +45,8 @@ final class EqualStates: Invariant {
         let digest = keyspace.digest
         try require(
             digest == expected,
-            "\(node.name) has applied \(node.now.applied), but its records differ from the reference "
-                + "store: digest \(hexadecimal(digest, digits: 16)), expected "
+            "at applied index \(node.now.applied), the records of \(node.name) differ from the "
+                + "reference store: digest \(hexadecimal(digest, digits: 16)), expected "
                 + "\(hexadecimal(expected, digits: 16))")
     }
 }

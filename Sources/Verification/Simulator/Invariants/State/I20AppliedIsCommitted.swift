@@ -14,7 +14,8 @@ final class AppliedIsCommitted: Invariant {
             let node = observations.nodes[index]
             try require(
                 node.now.applied <= node.now.commit && node.now.checkpoint <= node.now.applied,
-                "\(node.name) has applied \(node.now.applied), committed \(node.now.commit), checkpoint "
+                "\(node.name) violates checkpoint <= applied <= commit: applied index "
+                    + "\(node.now.applied), commit index \(node.now.commit), checkpoint index "
                     + "\(node.now.checkpoint)")
         default: break
         }

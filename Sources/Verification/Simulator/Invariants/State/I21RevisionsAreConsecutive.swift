@@ -2,7 +2,8 @@ import Consensus
 import Primitives
 import Store
 
-/// Checked on the reference store, which all nodes must match by I19.
+/// Revisions are consecutive. This is checked only on the reference store, because I19 checks that every node
+/// matches that store.
 final class RevisionsAreConsecutive: Invariant {
     static let name = "I21"
     static let summary =
@@ -27,7 +28,8 @@ final class RevisionsAreConsecutive: Invariant {
     ) throws(Violation) {
         let expected =
             switch applied.outcome {
-            // Ending a lease deletes its keys.
+            // A coordination command may or may not create a revision, because ending a lease deletes the
+            // lease's keys.
             case .coordinated?: applied.state.revision
             case .replayed?, nil: before.revision
             case let outcome?: outcome.revision ?? before.revision
@@ -35,12 +37,17 @@ final class RevisionsAreConsecutive: Invariant {
         try require(
             applied.state.revision == expected
                 && (expected == before.revision || expected == before.revision.next),
-            "entry \(index) changes the revision from \(before.revision) to \(applied.state.revision): "
+            "entry \(index) wrongly takes the revision from \(before.revision) to "
+                + "\(applied.state.revision); its outcome is "
                 + "\(applied.outcome.map { "\($0)" } ?? "no command")")
         try require(
             applied.state.compactRevision >= before.compactRevision
                 && applied.state.compactRevision <= applied.state.revision
                 && (applied.state.lastTime >= before.lastTime || applied.coordination?.rewindsTime == true),
-            "entry \(index) changes the state from \(before) to \(applied.state)")
+            """
+            entry \(index) leaves the compaction revision or the recorded time invalid: the store went from \
+            \(before) to \(applied.state)
+            """
+        )
     }
 }

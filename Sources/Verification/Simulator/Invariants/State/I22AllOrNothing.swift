@@ -35,11 +35,18 @@ final class AllOrNothing: Invariant {
             case .deleted(let count, _, _): grows == -count
             case .batch(let results, _): grows >= 0 && grows <= results.count
             case .transaction(let outcome, _): grows == Self.growth(by: outcome.results)
-            // Ending a lease deletes its keys.
+            // A coordination command may reduce the number of keys, because ending a lease deletes the
+            // lease's keys.
             case .coordinated: grows <= 0
             case .replayed: grows == 0
             }
-        try require(isFitting, "entry \(index), \(outcome), changes the state from \(before) to \(after)")
+        try require(
+            isFitting,
+            """
+            entry \(index) changes the store from \(before) to \(after), which does not match its outcome \
+            \(outcome)
+            """
+        )
     }
 
     /// Returns the net change in the number of keys from these transaction results.

@@ -15,7 +15,7 @@ final class ExactlyOnce: Invariant {
             if let request = observations.store.applied(at: index)?.request, request != .none,
                 let first = observations.requests[request], first != index
             {
-                throw violation("request \(request) is committed at \(first) and at \(index)")
+                throw violation("request \(request) is committed twice, at indices \(first) and \(index)")
             }
             index = index.next
         }

@@ -3,8 +3,8 @@ import Primitives
 import Store
 
 /// A command's effect depends only on the command and the state. One entry in 64 is applied again to a copy
-/// of the prior state. This happens in the same process, so hash seeds are equal; running a seed in two
-/// processes tests independence from them.
+/// of the prior state. Both runs are in one process and share Swift's hash seed, so this check cannot detect
+/// a dependence on that seed. Running a simulation in two processes tests for that.
 final class ApplyingIsDeterministic: Invariant {
     static let name = "I24"
     static let summary = "Applying an entry to the same state twice gives the same result."

@@ -22,7 +22,7 @@ final class CheckpointsAreComplete: Invariant {
             while let chunk = writer.next() { try reader.receive(chunk) }
             read = try reader.finish()
         } catch {
-            throw violation("a checkpoint of \(end - 16) can't be read: \(error)")
+            throw violation("a checkpoint taken at index \(end - 16) can't be read: \(error)")
         }
         guard var state = read else { return }
         while state.appliedIndex < end {
@@ -31,11 +31,16 @@ final class CheckpointsAreComplete: Invariant {
             let outcome = StoreGhost.apply(entry, at: next, to: &state)
             try require(
                 outcome == observations.store.applied(at: next)?.outcome,
-                "after a checkpoint at \(end - 16), entry \(next) has a different outcome: "
+                "on a store restored from a checkpoint at index \(end - 16), entry \(next) has a "
+                    + "different outcome than on the reference store: "
                     + "\(outcome.map { "\($0)" } ?? "nothing")")
         }
         try require(
             state.digest == observations.digest(at: end),
-            "after a checkpoint at \(end - 16), the state at \(end) differs")
+            """
+            a store restored from a checkpoint at index \(end - 16) differs from the reference store at \
+            index \(end)
+            """
+        )
     }
 }

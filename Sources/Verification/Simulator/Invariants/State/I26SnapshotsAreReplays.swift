@@ -41,13 +41,18 @@ final class SnapshotsAreReplays: Invariant {
         try require(
             position.index == keyspace.appliedIndex && position.term == keyspace.appliedTerm
                 && observations.committedLog.term(at: position.index) == position.term,
-            "\(what) is labeled \(position) and holds "
-                + "\(keyspace.appliedIndex)@\(keyspace.appliedTerm); the committed term there is "
+            "\(what) is labeled with position \(position) and contains the state at "
+                + "\(keyspace.appliedIndex)@\(keyspace.appliedTerm); the committed entry at the labeled "
+                + "index has term "
                 + "\(observations.committedLog.term(at: position.index)?.description ?? "nothing")")
         if let members = observations.members(at: position.index) {
             try require(
                 members == reference.configuration,
-                "\(what) at \(position) has \(reference.configuration), but the log has \(members)")
+                """
+                \(what) at \(position) has configuration \(reference.configuration), but the committed log \
+                has configuration \(members)
+                """
+            )
         }
         try check(keyspace, what, observations)
     }
@@ -59,7 +64,11 @@ final class SnapshotsAreReplays: Invariant {
         let (state, expected) = (Fingerprint(keyspace), observations.store.state(at: index))
         try require(
             state == expected,
-            "\(what) at \(index) holds \(state); expected \(expected.map { "\($0)" } ?? "nothing")")
+            """
+            \(what) at index \(index) has store state \(state); expected \
+            \(expected.map { "\($0)" } ?? "nothing")
+            """
+        )
         guard let digest = observations.digest(at: index) else { return }
         try require(
             keyspace.digest == digest, "\(what) at \(index) has records that differ from the reference store")

@@ -23,7 +23,10 @@ final class InstallsOnlyAdvance: Invariant {
             try require(
                 new.applied >= max(index, old.applied) && new.commit >= max(index, old.commit)
                     && new.term >= old.term && new.checkpoint >= index,
-                "\(observations.nodes[position].name) installs a snapshot of \(index): from \(old) to \(new)"
+                """
+                \(observations.nodes[position].name) moved backwards or stayed behind the snapshot when \
+                installing one at index \(index): its state went from \(old) to \(new)
+                """
             )
         default: break
         }

@@ -16,8 +16,8 @@ final class CompactionIsCovered: Invariant {
             if let kept = Self.fallbackCheckpoint(of: node, observations) {
                 try require(
                     below <= kept.next,
-                    "\(node.name) compacts its log below \(below), but its fallback checkpoint ends at "
-                        + "\(kept)")
+                    "\(node.name) compacts its log below index \(below), but its second-newest "
+                        + "checkpoint, kept as a fallback, covers only up to index \(kept)")
             }
             try require(
                 below <= durable.next,
@@ -35,9 +35,9 @@ final class CompactionIsCovered: Invariant {
             try require(
                 node.now.first <= durable.next && node.now.snapshot <= durable
                     && node.now.snapshot <= node.now.applied,
-                "\(node.name)'s log begins at \(node.now.first) after a snapshot at "
-                    + "\(node.now.snapshot); it has applied \(node.now.applied), and its newest durable "
-                    + "checkpoint is at \(durable)")
+                "\(node.name) discarded log entries too early: first log index \(node.now.first), "
+                    + "snapshot index \(node.now.snapshot), applied index \(node.now.applied), newest "
+                    + "durable checkpoint at index \(durable)")
         default: break
         }
     }

@@ -2,24 +2,30 @@ import Consensus
 import Primitives
 import Replication
 
-/// The log's time follows the leader's clock, even after a clock ran ahead. Once the log's time has been
-/// ahead for two seconds, no later entry commits until it is rewound. Two cases are exempt: a correction of
-/// more than a day, which takes longer to be trusted, and a leader whose in-flight limit is too small to fit
-/// the rewind among client writes.
+/// The wall-clock time recorded in the log follows the leader's clock, even after a clock ran ahead. Once the
+/// recorded time has been ahead of the leader's clock for two seconds, no later entry commits until the
+/// leader moves that time back. Two cases are exempt: a correction of more than a day, which takes longer to
+/// be trusted, and a leader whose limit on uncommitted entries is too small to fit the correction among
+/// client writes.
 final class LogTimeRecovers: Invariant {
     static let name = "I58"
-    static let summary = "Correcting a clock corrects the log's time within seconds."
+    static let summary =
+        """
+        After a clock that ran ahead is corrected, the wall-clock time recorded in the log is corrected \
+        within seconds.
+        """
     let eventKinds: SimulationEventKinds = [.committed, .fault]
 
     private struct Ahead {
         var term: Term
         var since: Instant
-        /// The leader's last index at the two-second mark.
+        /// The leader's last log index when the recorded time had been ahead of its clock for two seconds.
         var last: LogIndex?
     }
 
     private var leaders: [Int: Ahead] = [:]
-    /// With a member on the first release, the log's time cannot be rewound (I62).
+    /// Whether a member runs Parley's first release. If so, the time recorded in the log cannot be moved back
+    /// (see I62).
     private var hasOldMember = false
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
@@ -42,7 +48,11 @@ final class LogTimeRecovers: Invariant {
         if let last = known.last {
             try require(
                 node.now.applied <= last,
-                "the log's time is \(ahead) ms ahead of the clock of the leader, \(node.name)")
+                """
+                the wall-clock time recorded in the log is still \(ahead) ms ahead of the clock of leader \
+                \(node.name)
+                """
+            )
         } else if observations.time - known.since > .seconds(2) {
             known.last = node.now.last.index
             leaders[index] = known

@@ -1,10 +1,11 @@
 import Primitives
 
-/// While any member runs the first release, the log contains nothing that only later releases can read. The
-/// only such entry that a replica proposes by itself is a time rewind.
+/// While any member runs Parley's first release, the log contains nothing that only later releases can read.
+/// The only such entry that a replica proposes by itself is one that moves back the wall-clock time recorded
+/// in the log.
 final class OldMembersReadAll: Invariant {
     static let name = "I62"
-    static let summary = "Nothing is committed that a member can't read."
+    static let summary = "No entry is committed that a member running an older release can't read."
     let eventKinds: SimulationEventKinds = [.fault, .firstCommitted]
     private var hasOldMember = false
 
@@ -15,7 +16,11 @@ final class OldMembersReadAll: Invariant {
             while index <= last {
                 try require(
                     observations.store.applied(at: index)?.coordination?.rewindsTime != true,
-                    "entry \(index) rewinds the log's time, which the first release can't read")
+                    """
+                    entry \(index) moves back the time recorded in the log, but a member runs Parley's first \
+                    release, which can't read such an entry
+                    """
+                )
                 index = index.next
             }
         default: break

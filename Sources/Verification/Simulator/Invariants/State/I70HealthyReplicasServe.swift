@@ -22,7 +22,11 @@ final class HealthyReplicasServe: Invariant {
             }
             try require(
                 Set(healthy.compactMap(\.digest)).count <= 1,
-                "healthy replicas differ at \(comparison.round.index): \(healthy.map(\.status))")
+                """
+                healthy replicas have different digests at index \(comparison.round.index): \
+                \(healthy.map(\.status))
+                """
+            )
         case .turnEnded(let position):
             let node = observations.nodes[position]
             guard node.now.hasLeftService else { return }

@@ -11,7 +11,12 @@ extension ModelChecker.Invariants {
     ) { turn in
         let (before, after) = (turn.before.raft, turn.member.raft)
         guard after.role == .leader, after.commit > before.commit, before.role == .leader else { return nil }
-        return after.term(at: after.commit) == after.term ? nil : "\(before) becomes \(after)"
+        return after.term(at: after.commit) == after.term
+            ? nil
+            : """
+            a leader committed up to an entry from an earlier term: its state went from \(before) to \
+            \(after)
+            """
     }
 
     static let stateMachineSafety = StateInvariant(
@@ -34,8 +39,8 @@ extension ModelChecker.Invariants {
             return nil
         }
         return
-            "node \(changed + 1) applies up to \(node.commit) of \(node.logText), but "
-            + "\(ghost.committedLogText) was committed"
+            "node \(changed + 1) applies its log \(node.logText) up to index \(node.commit), but the "
+            + "committed log is \(ghost.committedLogText)"
     }
 
     static let leaderCompleteness = StateInvariant(
@@ -50,8 +55,8 @@ extension ModelChecker.Invariants {
                 leader.last >= count
                 && leader.log.agrees(with: ghost.committedLog, after: leader.base, upTo: count)
             if !isHeld {
-                return "node \(index + 1) leads in term \(leader.term) with \(leader.logText), but "
-                    + "\(ghost.committedLogText) was committed before"
+                return "node \(index + 1) leads in term \(leader.term) with log \(leader.logText), which "
+                    + "lacks entries of the committed log \(ghost.committedLogText)"
             }
         }
         return nil
@@ -61,7 +66,7 @@ extension ModelChecker.Invariants {
         name: "committed is durable",
         summary:
             "Every committed entry is always on the disks of a majority. Any two majorities intersect, "
-            + "so every election and commit involves a node that has it."
+            + "so every election and commit involves a node that has the entry."
     ) { nodes, _, ghost in
         guard ghost.committedCount > 0 else { return nil }
         var holders = 0
@@ -69,7 +74,10 @@ extension ModelChecker.Invariants {
             holders += 1
         }
         if holders > nodes.count / 2 { return nil }
-        return "\(ghost.committedLogText) is committed, but durable on \(holders) of \(nodes.count) nodes"
+        return
+            """
+            the committed log \(ghost.committedLogText) is durable on only \(holders) of \(nodes.count) nodes
+            """
     }
 
     static let matchIsDurable = StateInvariant(
@@ -85,8 +93,8 @@ extension ModelChecker.Invariants {
                 if match > peer.durableLast
                     || !leader.log.agrees(with: peer.durableLog, after: first, upTo: match)
                 {
-                    return "node \(index + 1) with \(leader.logText) has match index \(match) for node "
-                        + "\(other + 1), which does not have those entries on disk"
+                    return "leader \(index + 1), whose log is \(leader.logText), has match index \(match) "
+                        + "for node \(other + 1), which does not have those entries on disk"
                 }
             }
         }

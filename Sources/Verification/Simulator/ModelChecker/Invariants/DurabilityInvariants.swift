@@ -17,7 +17,8 @@ extension ModelChecker.Invariants {
         default: break
         }
         let durable = member.disk.hardState.term
-        return durable >= message.term ? nil : "\(message) is sent while term \(durable) is on disk"
+        return durable >= message.term
+            ? nil : "\(message) is sent while the sender's durable term is only \(durable)"
     }
 
     static let voteBeforeResponse = MessageInvariant(
@@ -35,8 +36,8 @@ extension ModelChecker.Invariants {
         }
         let durable = member.disk.hardState
         if durable.term == message.term && durable.vote == candidate { return nil }
-        return "\(message) is sent while term \(durable.term) with a vote for "
-            + "\(durable.vote?.description ?? "nobody") is on disk"
+        return "\(message) is sent while the sender's disk has term \(durable.term) and a vote for "
+            + "\(durable.vote?.description ?? "nobody")"
     }
 
     static let entriesBeforeResponse = MessageInvariant(
@@ -52,7 +53,7 @@ extension ModelChecker.Invariants {
         let isOld = message.term < member.raft.term
         if let durable, isOld || member.written.term(at: index) == durable { return nil }
         let found = durable.map { "an entry of term \($0)" } ?? "nothing"
-        return "\(message) is sent while the disk has \(found) at \(index)"
+        return "\(message) is sent while the sender's disk has \(found) at index \(index)"
     }
 
     /// Checks a hard state write: the term and commit index never decrease, and a vote never changes within a
@@ -60,13 +61,13 @@ extension ModelChecker.Invariants {
     static func failure(writing new: HardState, over old: HardState) -> ModelChecker.InvariantFailure? {
         let text: String
         if new.term < old.term {
-            text = "term \(new.term) is written over term \(old.term)"
+            text = "term \(new.term) overwrites the higher term \(old.term) on disk"
         } else if new.term == old.term, let vote = old.vote, new.vote != vote {
             text =
-                "the vote for \(new.vote?.description ?? "nobody") is written over that for \(vote) in term "
-                + "\(old.term)"
+                "a vote for \(new.vote?.description ?? "nobody") overwrites the vote for \(vote) on "
+                + "disk in term \(old.term)"
         } else if new.commit < old.commit {
-            text = "commit index \(new.commit) is written over \(old.commit)"
+            text = "commit index \(new.commit) overwrites the higher commit index \(old.commit) on disk"
         } else {
             return nil
         }

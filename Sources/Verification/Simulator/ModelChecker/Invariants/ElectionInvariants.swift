@@ -12,12 +12,14 @@ extension ModelChecker.Invariants {
         let after = turn.member.raft
         let isCrash = turn.action.kind == .crash
         let before = isCrash ? turn.before.disk.hardState : turn.before.raft.hardState
-        if after.term < before.term { return "the term goes back from \(before.term): \(after)" }
+        if after.term < before.term {
+            return "a node's term decreased from \(before.term); its state is now \(after)"
+        }
         if after.commit < before.commit {
-            return "the commit index goes back from \(before.commit): \(after)"
+            return "a node's commit index decreased from \(before.commit); its state is now \(after)"
         }
         if after.term == before.term, let vote = before.vote, after.vote != vote {
-            return "the vote for \(vote) in term \(after.term) changes: \(after)"
+            return "a node changed its vote for \(vote) within term \(after.term); its state is now \(after)"
         }
         return nil
     }
@@ -29,13 +31,14 @@ extension ModelChecker.Invariants {
         guard case .voteResponse(let response) = message.body, response.granted, !response.isPreVote,
             member.raft.role == .leader, member.raft.term == message.term
         else { return nil }
-        return "\(message) is sent by the leader of that term"
+        return "the leader of a term granted its vote to another candidate in that term: \(message)"
     }
 
     static let electionRestriction = StepInvariant(
         name: "up-to-date vote",
-        summary: "A node grants a vote or pre-vote only to a candidate whose log ends in a later term than "
-            + "its own, or in the same term and at least as far."
+        summary: "A node grants a vote or pre-vote only to a candidate whose log is at least as up to date "
+            + "as its own: the last entry has a later term, or the same term and at least the same "
+            + "index."
     ) { turn in
         guard let message = turn.message, case .voteRequest(let request) = message.body else { return nil }
         let own = turn.before.raft.lastPosition
@@ -68,13 +71,21 @@ extension ModelChecker.Invariants {
             before.hardState == after.hardState && before.leader == after.leader
             && before.lastPosition == after.lastPosition && before.durableIndex == after.durableIndex
         let mayBeRole = before.role == after.role || (before.role == .preCandidate && after.role == .follower)
-        return isSame && mayBeRole && !turn.hasWrittenState ? nil : "\(before) becomes \(after) by \(message)"
+        return isSame && mayBeRole && !turn.hasWrittenState
+            ? nil
+            : """
+            the pre-vote request \(message) caused a disk write or a state change: the receiver went from \
+            \(before) to \(after)
+            """
     }
 
     static let electedByQuorum = StateInvariant(
         name: "elected by a quorum",
         summary:
-            "A majority has on disk either a vote for the leader of the term, or a later term."
+            """
+            For every leader, a majority of nodes have on disk either a vote for that leader in its term, or \
+            a later term.
+            """
     ) { nodes, changed, _ in
         let leader = nodes[changed]
         guard leader.role == .leader else { return nil }
@@ -86,6 +97,10 @@ extension ModelChecker.Invariants {
             votes += 1
         }
         if votes > nodes.count / 2 { return nil }
-        return "node \(changed + 1) leads in term \(leader.term) with \(votes) votes of \(nodes.count)"
+        return
+            """
+            node \(changed + 1) leads in term \(leader.term) with votes from only \(votes) of \(nodes.count) \
+            nodes
+            """
     }
 }

@@ -7,7 +7,7 @@ extension ModelChecker.Ghost {
         ("election safety", "At most one node is ever elected in a term."),
         (
             "leaders commit",
-            "An entry is first committed by a leader; other nodes learn of the commit from it."
+            "An entry is first committed by a leader; other nodes learn of the commit from the leader."
         ),
         (
             "fresh reads",

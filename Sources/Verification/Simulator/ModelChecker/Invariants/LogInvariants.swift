@@ -7,22 +7,35 @@ extension ModelChecker.Invariants {
     static let logShape = StepInvariant(
         name: "log shape",
         summary:
-            "The log has no gaps, its terms never decrease or exceed the node's term, and the core "
-            + "tracks exactly the entries that its host stores."
+            "The log has no gaps, its terms never decrease or exceed the node's term, and the Raft "
+            + "core tracks exactly the entries that the node stores."
     ) { turn in
         let (raft, tape) = (turn.member.raft, turn.member.written)
-        // In the middle of a turn, the host has not received the entries yet.
+        // Skip the check until the node flushes its output, because the new entries have not reached its
+        // storage yet.
         if turn.member.isMidTurn { return nil }
         if raft.lastIndex != tape.lastIndex || raft.firstIndex != tape.base.index.next {
-            return "\(raft), but the host stores \(tape.base.index.next) to \(tape.lastIndex)"
+            return
+                """
+                the Raft core has state \(raft), but the node stores entries \(tape.base.index.next) to \
+                \(tape.lastIndex)
+                """
         }
         var last = tape.base
         for entry in tape.entries {
             guard entry.index == last.index.next, entry.term >= last.term, entry.term <= raft.term else {
-                return "\(entry.index)@\(entry.term) follows \(last): \(raft)"
+                return
+                    """
+                    entry \(entry.index)@\(entry.term) has an invalid index or term after entry \(last); \
+                    Raft state: \(raft)
+                    """
             }
             guard raft.term(at: entry.index) == entry.term else {
-                return "the host stores \(entry.index)@\(entry.term): \(raft)"
+                return
+                    """
+                    the node stores entry \(entry.index)@\(entry.term), but the Raft core does not have that \
+                    term there; Raft state: \(raft)
+                    """
             }
             last = LogPosition(index: entry.index, term: entry.term)
         }
@@ -56,7 +69,11 @@ extension ModelChecker.Invariants {
             let index = LogIndex(raw)
             let old = source?.term(at: index) ?? before.raft.term(at: index)
             guard let old, after.raft.term(at: index) != old else { continue }
-            return "entry \(index)@\(old) is lost: \(before.raft) becomes \(after.raft)"
+            return
+                """
+                entry \(index)@\(old) was truncated or overwritten: the node went from \(before.raft) to \
+                \(after.raft)
+                """
         }
         return nil
     }
@@ -64,8 +81,8 @@ extension ModelChecker.Invariants {
     static let logMatching = StateInvariant(
         name: "log matching",
         summary:
-            "If two logs hold an entry with the same index and term, they are the same up to it, kinds of "
-            + "entries included."
+            "If two logs hold an entry with the same index and term, they have the same terms and "
+            + "entry kinds up to that entry."
     ) { nodes, changed, _ in
         let one = nodes[changed]
         for index in nodes.indices where index != changed && !one.isMidTurn && !nodes[index].isMidTurn {
@@ -75,8 +92,9 @@ extension ModelChecker.Invariants {
             while last > first && one.log.term(at: last) != other.log.term(at: last) { last -= 1 }
             guard last > first, !one.log.agrees(with: other.log, after: first, upTo: last) else { continue }
             return
-                "the logs of nodes \(changed + 1) and \(index + 1) have entry \(last) of the same term, but "
-                + "differ before: \(one.logText) and \(other.logText)"
+                "the logs of nodes \(changed + 1) and \(index + 1) have the same term at index "
+                + "\(last), but are not identical up to that index: \(one.logText) and "
+                + "\(other.logText)"
         }
         return nil
     }
@@ -93,7 +111,7 @@ extension ModelChecker.Invariants {
         for peer in after.peers {
             if peer.next <= peer.match { return "\(peer)" }
             if let was = old.first(where: { $0.id == peer.id }), was.match > peer.match {
-                return "\(was) becomes \(peer)"
+                return "a peer's match index decreased: its progress went from \(was) to \(peer)"
             }
         }
         return nil

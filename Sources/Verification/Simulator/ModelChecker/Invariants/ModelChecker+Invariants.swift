@@ -20,9 +20,9 @@ extension ModelChecker {
             let failure: @Sendable (Turn) -> String?
         }
 
-        /// A check of a global state in which one node just changed; the others were checked earlier. In the
-        /// middle of a turn the node's host has not received all effects, so its log is checked when the turn
-        /// ends.
+        /// A check of a global state in which one node just changed; the other nodes were checked earlier. If
+        /// that node has not flushed its output yet, its stored log is incomplete, so the log is checked
+        /// after the flush.
         struct StateInvariant: Sendable {
             let name: String
             let summary: String
