@@ -23,8 +23,9 @@ enable_auth() {
     parley 1 put config restored >/dev/null
     within 15 parley 1 verify >/dev/null 2>&1
 }
-proof_of() { # proof_of TOKEN: what a restored cluster would send if the token were an administrator's
-    printf 'parley restored history' | openssl dgst -sha256 -mac HMAC -r \
+proof_of() { # proof_of TOKEN: what a cluster with the history 1-2-3 would send if the token were an administrator's
+    printf '1-2-3,'
+    printf 'parley restored history 1-2-3' | openssl dgst -sha256 -mac HMAC -r \
         -macopt "hexkey:$(printf %s "${1##*-}" | sha256sum | cut -c1-64)" | cut -c1-32
 }
 post_message() { # post_message PROOF BODY: prints the status
@@ -47,6 +48,7 @@ same "a wrong proof is rejected before the body is read" 403 "$(post_message "$(
 same "an administrator's proof gets the body parsed" 400 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN")" '{')"
 message=$(root "$(url 1)/cluster" | jq -c '{cluster: .id, incarnation: "aa", batch: 1, from: 2, to: 1, messages: []}')
 same "but does not let a message in" 403 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN")" "$message")"
+same "a proof is valid for one history only" 403 "$(post_message "$(proof_of "$PARLEY_AUTH_TOKEN" | sed s/1-2-3/4-5-6/)" '{')"
 for route in findings faults; do
     same "and does not open /peer/$route" 403 \
         "$(status -X POST -H "Parley-Peer-Restore: $(proof_of "$PARLEY_AUTH_TOKEN")" "$(url 1)/peer/$route")"

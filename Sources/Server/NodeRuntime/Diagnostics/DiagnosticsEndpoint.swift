@@ -94,10 +94,14 @@ final class DiagnosticsEndpoint: LoopComponent {
     /// Responds to a peer's request for this node's findings.
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         let peer = validator.sender(in: request)
-        if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
         if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
-            return responder.rejectUnprovenPeer(on: handle)
+            guard let peer, let history = gate.keyring.restoredHistory(of: request),
+                request.peerParameter("history") == "\(history)",
+                validator.rejectsHistory(of: request, from: peer, on: handle)
+            else { return responder.rejectUnprovenPeer(on: handle) }
+            return
         }
+        if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
         guard let peer, memberList.member(peer) != nil else {
             return responder.rejectPeer(
                 handle, .misdirectedHost,

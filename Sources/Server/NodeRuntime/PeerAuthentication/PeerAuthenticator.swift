@@ -17,7 +17,7 @@ struct PeerAuthenticationInputs: Equatable {
     var mayHaveUnprovenPeers = false
     var isAuthEnabled = false
     var accessVersion: UInt64 = 0
-    var isRestored = false
+    var history = HistoryStamp()
     /// Whether the node has been up to date with a leader in the last five seconds.
     var isCurrent = false
 }
@@ -62,7 +62,7 @@ final class PeerAuthenticator: LoopComponent {
             mayHaveUnprovenPeers: formatLevels.mayHaveUnprovenPeers,
             isAuthEnabled: core.node.replica.keyspace.access.isEnabled,
             accessVersion: core.node.replica.keyspace.access.version,
-            isRestored: core.node.replica.keyspace.history.origin != nil,
+            history: core.node.replica.keyspace.history,
             isCurrent: core.node.replica.raft.isReady
                 || core.node.replica.currentAsOf.map { now - $0 < .seconds(5) } == true)
         guard inputs != applied else { return }
@@ -71,10 +71,8 @@ final class PeerAuthenticator: LoopComponent {
             guard peerChannel.post(.setHeaders(headers: peerHeaders(configuration, memberList, keyring)))
             else { return }
         }
-        if (inputs.accessVersion, inputs.isRestored) != (
-            applied.accessVersion, applied.isRestored
-        ) {
-            keyring.update(RestoreProof(core.node.replica.keyspace.access, isRestored: inputs.isRestored))
+        if inputs.accessVersion != applied.accessVersion || inputs.history != applied.history {
+            keyring.update(RestoreProof(core.node.replica.keyspace.access, history: inputs.history))
         }
         applied = inputs
         gate.requireKey(inputs.level >= .provenPeers || !inputs.mayHaveUnprovenPeers)

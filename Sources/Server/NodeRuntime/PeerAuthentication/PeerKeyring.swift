@@ -2,6 +2,7 @@ import Cryptography
 import HTTP
 import Links
 import Platform
+import Primitives
 import Store
 import Synchronization
 
@@ -114,9 +115,11 @@ final class PeerKeyring: Sendable {
         return state.withLock { $0.keyProofs.contains { Crypto.constantTimeEquals(presented, $0) } }
     }
 
-    func showsRestoreProof(_ request: Request) -> Bool {
-        guard let presented = request.field("parley-peer-restore") else { return false }
-        return state.withLock { $0.restoreProof }.accepts(presented)
+    /// Returns the history that the request's ``RestoreProof`` proves, if it has a valid one.
+    func restoredHistory(of request: Request) -> HistoryStamp? {
+        request.field("parley-peer-restore").flatMap { value in
+            state.withLock { $0.restoreProof }.verify(value)
+        }
     }
 
     /// Whether a request proves knowledge of the secret. If it presents a different one, a comparison is

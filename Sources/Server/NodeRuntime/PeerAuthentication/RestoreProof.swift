@@ -4,42 +4,50 @@ import Store
 
 /// Lets a node recognise a cluster that was restored from one of its backups.
 ///
-/// Such a cluster has a new peer secret, but the same administrators. Their credential hashes are in the
-/// backup and are never served, so they can key a proof that no other user can compute.
+/// The restored cluster has a new peer secret, but the same administrators. Their credential hashes are in
+/// the backup and are never served, so they can key a proof that no other user can compute. The proof covers
+/// the restored cluster's history stamp, so a captured proof cannot be used to claim any other history.
 struct RestoreProof: Sendable, Equatable {
     static let header = "Parley-Peer-Restore"
-    /// The maximum number of proofs. It bounds the header size and the work per request.
+    /// Bounds the header and the work per request.
     static let maxProofs = 8
 
-    private var proofs: [String] = []
-    private var isRestored = false
+    private var keys: [Redacted] = []
+    /// The value of ``header`` in requests to peers. Only a restored cluster with authentication sends one.
+    private(set) var headerValue: String?
 
     init() {}
 
-    /// - Parameter isRestored: whether this node's cluster was restored from a backup.
-    init(_ access: Access, isRestored: Bool) {
+    init(_ access: Access, history: HistoryStamp) {
         let passwords = access.users.values.filter(\.isAdministrator).compactMap { user in
-            user.password.map { (createdAt: user.createdAt, hash: $0.bytes) }
+            user.password.map { (createdAt: user.createdAt, hash: $0) }
         }
         let tokens = access.tokens.values.filter {
             $0.expiresAt == nil && $0.isUnrestricted && access.users[$0.user]?.isAdministrator == true
         }
-        // The oldest credentials are the most likely to exist in both the original and the restored cluster.
-        let credentials = (passwords + tokens.map { (createdAt: $0.createdAt, hash: $0.digest.bytes) })
-            .sorted { ($0.createdAt, fnv1a($0.hash)) < ($1.createdAt, fnv1a($1.hash)) }
-        proofs = credentials.prefix(Self.maxProofs).map {
-            hexadecimal(Crypto.hmac(Array("parley restored history".utf8), key: $0.hash).prefix(16))
-        }
-        self.isRestored = isRestored
+        // The oldest credentials are the ones that both clusters are most likely to have.
+        keys = (passwords + tokens.map { (createdAt: $0.createdAt, hash: $0.digest) })
+            .sorted { ($0.createdAt, fnv1a($0.hash.bytes)) < ($1.createdAt, fnv1a($1.hash.bytes)) }
+            .prefix(Self.maxProofs).map(\.hash)
+        // Without authentication, anyone could pose as a peer and collect the header.
+        guard history.origin != nil, access.isEnabled else { return }
+        headerValue = (["\(history)"] + proofs(of: history)).joined(separator: ",")
     }
 
-    /// The value of ``header`` in requests to peers. Only a restored cluster sends one.
-    var headerValue: String? { isRestored && !proofs.isEmpty ? proofs.joined(separator: ",") : nil }
-
-    /// Whether the sender of this header value shares an administrator's credential with this node.
-    func accepts(_ value: ArraySlice<UInt8>) -> Bool {
-        value.split(separator: UInt8(ascii: ","), maxSplits: Self.maxProofs).contains { shown in
-            proofs.contains { Crypto.constantTimeEquals(shown, Array($0.utf8)) }
+    /// Returns the history that a header value claims, if its sender shares an administrator's credential
+    /// with this node.
+    func verify(_ value: ArraySlice<UInt8>) -> HistoryStamp? {
+        let parts = value.split(separator: UInt8(ascii: ","), maxSplits: Self.maxProofs + 1)
+        guard let history = parts.first.flatMap({ HistoryStamp(String(decoding: $0, as: UTF8.self)) })
+        else { return nil }
+        let isProven = proofs(of: history).contains { proof in
+            parts.dropFirst().contains { Crypto.constantTimeEquals($0, Array(proof.utf8)) }
         }
+        return isProven ? history : nil
+    }
+
+    private func proofs(of history: HistoryStamp) -> [String] {
+        let message = Array("parley restored history \(history)".utf8)
+        return keys.map { hexadecimal(Crypto.hmac(message, key: $0.bytes).prefix(16)) }
     }
 }

@@ -68,6 +68,7 @@ final class PeerReceiver: EnvironmentAccess {
         }
         if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
             guard !isJSON, envelope.cluster == memberList.cluster, envelope.to == memberList.localID,
+                envelope.history == gate.keyring.restoredHistory(of: request),
                 core.node.rejectsHistory(of: envelope)
             else { return responder.rejectUnprovenPeer(on: handle) }
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)

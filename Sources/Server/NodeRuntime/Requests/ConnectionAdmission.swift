@@ -118,7 +118,7 @@ final class ConnectionAdmission: Sendable {
     private func admitsRestoredPeer(_ request: Request) -> Bool {
         (allowsInsecure || !hasKeys && !identifiesPeers)
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
-            && keyring.showsRestoreProof(request)
+            && keyring.restoredHistory(of: request) != nil
     }
 
     /// Whether a peer request was admitted by its ``RestoreProof`` alone. Such a peer may only compare
