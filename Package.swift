@@ -17,11 +17,11 @@ let pure: [SwiftSetting] = common + [.strictMemorySafety()]
 
 /// Settings for targets that are not performance-sensitive: with optimization they take almost four times as
 /// long to build.
-let cold: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
 /// Settings for the simulator, which would spend about 7% of its time on exclusivity checks. It is
 /// single-threaded, and debug builds keep the checks.
-let lone: [SwiftSetting] = [
+let uncheckedExclusivity: [SwiftSetting] = [
     .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
 ]
 
@@ -30,18 +30,19 @@ let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swif
 
 /// Declares a library target by its directory below `Sources`.
 func target(
-    _ folder: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = common,
+    _ directory: String, _ dependencies: [Target.Dependency] = [], _ settings: [SwiftSetting] = common,
     exclude: [String] = []
 ) -> Target {
     .target(
-        name: lastName(of: folder), dependencies: dependencies, path: "Sources/\(folder)", exclude: exclude,
+        name: lastName(of: directory), dependencies: dependencies, path: "Sources/\(directory)",
+        exclude: exclude,
         swiftSettings: settings)
 }
 
 /// Declares an executable target by its directory below `Sources`.
-func program(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
+func program(_ directory: String, _ dependencies: [Target.Dependency]) -> Target {
     .executableTarget(
-        name: lastName(of: folder), dependencies: dependencies, path: "Sources/\(folder)",
+        name: lastName(of: directory), dependencies: dependencies, path: "Sources/\(directory)",
         swiftSettings: common)
 }
 
@@ -51,7 +52,7 @@ func tests(
 ) -> Target {
     .testTarget(
         name: "\(tested)Tests", dependencies: [.byName(name: tested)] + others, exclude: exclude,
-        swiftSettings: common + cold)
+        swiftSettings: common + unoptimized)
 }
 
 func lastName(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
@@ -143,7 +144,7 @@ let package = Package(
                 "Primitives", "Diagnostics", "JSON", "Platform", "ParleyClient", "CLISupport", "Bench",
                 arguments,
             ],
-            common + cold),
+            common + unoptimized),
         program(
             "CLI/parley",
             [
@@ -160,7 +161,7 @@ let package = Package(
                 "Primitives", "Consensus", "Store", "WAL", "Replication", "Wire", "NodeCore",
                 "Linearizability",
                 "WatchProtocol", "Watches",
-            ], pure + lone),
+            ], pure + uncheckedExclusivity),
         program(
             "Verification/parley-lab",
             [
@@ -223,6 +224,6 @@ let package = Package(
                 "Consensus",
                 "Primitives",
             ], exclude: ["RecordedLog.txt"]),
-        .testTarget(name: "TidyTests", swiftSettings: common + cold),
+        .testTarget(name: "TidyTests", swiftSettings: common + unoptimized),
     ]
 )

@@ -242,7 +242,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         var seen: Set<String> = []
         for declaration in Self.calls(
             in: manifest, of: [" target(", " program(", ".systemLibrary("])
-        where !declaration.contains("_ folder") {
+        where !declaration.contains("_ directory") {
             let directory = try #require(Self.strings(in: declaration).first)
             let name = directory.split(separator: "/").last.map(String.init) ?? directory
             seen.insert(name)
