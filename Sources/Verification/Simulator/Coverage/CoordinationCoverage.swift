@@ -13,12 +13,13 @@ extension CoverageMark {
         .leaseRenewalTooLate: "renewal arrived after the lease had expired",
         .leasesExpiredTogether: "two leases expired by one timer command",
         .firingHitNothing: "timer fired after it had been cancelled or extended",
-        .firingOfDeposedLeader: "timer command of a deposed leader committed",
+        .firingOfDeposedLeader: "timer expiry command proposed by a deposed leader was committed",
         .timeLeftRecorded: "remaining time of a timer recorded in the log",
         .seatReadersTogether: "lock held by two readers",
-        .seatReaderBehindWriter: "reader queued behind a writer for a lock that readers hold",
+        .seatReaderBehindWriter:
+            "reader had to queue behind a waiting writer while other readers held the lock",
         .seatWaiterLetIn: "lock granted to a waiter",
-        .seatWaiterLetInLaterTerm: "lock granted in a later term than the wait began in",
+        .seatWaiterLetInLaterTerm: "lock granted to a waiter that had started waiting in an earlier term",
         .seatTakenOver: "lock granted because the holder's lease expired",
         .seatClosedByDelay: "lock blocked by its lock delay after a lease expired",
         .seatWaitTimedOut: "wait for a lock timed out",
@@ -33,16 +34,16 @@ extension CoverageMark {
         .messageRedelivered: "message redelivered",
         .messageRedeliveredLaterTerm: "message redelivered in a later term",
         .messageDied: "message delivered from the dead-letter queue",
-        .messageAcknowledgedTooLate: "acknowledgement arrived after its receipt had expired",
-        .messageNeverSeen: "messages requeued because their client disconnected",
+        .messageAcknowledgedTooLate: "queue message acknowledged after its delivery receipt had expired",
+        .messageNeverSeen: "queue messages requeued because the receiving client disconnected",
         .messageRepeated: "duplicate message detected by its dedupe id",
         .onceReplayed: "retry detected by its idempotency key",
         .onceReplayedElsewhere: "retry of a request that was first sent to another node",
         .onceReplayedLaterTerm: "retry of a request that was applied in an earlier term",
         .onceReused: "idempotency key reused for a different request",
-        .cancelledInTime: "request cancelled before it arrived",
+        .cancelledInTime: "request cancelled before it reached the log",
         .cancelledTooLate: "cancellation of a request that was already applied",
-        .cancelledCame: "request arrived after it had been cancelled",
+        .cancelledCame: "request reached the log after it had been cancelled",
     ]
 }
 
@@ -56,12 +57,12 @@ final class CoordinationCoverage: SimulationEventListener {
     private var expired: Set<String> = []
     private var waiting: [RequestID: Term] = [:]
     private var received: [UInt64: Term] = [:]
-    /// The requests that received messages.
+    /// The ids of the requests that received messages from a queue.
     private var receivers: Set<RequestID> = []
     private var done: [RequestID: Term] = [:]
     private var leases: [Lease] = []
     private var locks: [CoordinationGhost.LockSnapshot] = []
-    /// The number of leased keys after the previous entry.
+    /// The number of keys attached to leases after the previous log entry was applied.
     private var leasedKeys = 0
 
     init(_ coverage: CoverageCounts) { self.coverage = coverage }

@@ -43,8 +43,9 @@ public struct CoverageTotals: Sendable, Equatable {
         CoverageMark.allCases.filter { $0.canBeReached(in: profile) && hits[$0.rawValue] < count }
     }
 
-    /// Returns the marks with too few hits for the number of runs: each needs one hit in 2,000 runs, and ten
-    /// in 10,000. There is no requirement for fewer runs, or for profiles other than `std`.
+    /// Returns the coverage marks that were hit too rarely. Each mark needs one hit if there were at least
+    /// 2,000 runs, and ten hits if there were at least 10,000. Nothing is required of fewer runs, or of
+    /// profiles other than `std`.
     public func shortfall(in profile: Profile) -> [CoverageMark] {
         guard profile == .std, total >= 2_000 else { return [] }
         return missing(fewerThan: total >= 10_000 ? 10 : 1, in: profile)
@@ -91,7 +92,9 @@ extension CoverageTotals {
     public func report(for profile: Profile) -> [String] {
         let seen = CoverageMark.allCases.filter { hits[$0.rawValue] > 0 }
             .sorted { (hits[$0.rawValue], $1.rawValue) > (hits[$1.rawValue], $0.rawValue) }
-        var lines = ["rare states in \(total) runs: hits, runs with a hit, name, description"]
+        var lines = [
+            "coverage of rare states in \(total) runs (columns: hits, runs with a hit, name, description)"
+        ]
         for mark in seen {
             lines.append(
                 "\(padded(hits[mark.rawValue], 10)) \(padded(runs[mark.rawValue], 8))  "
@@ -99,7 +102,12 @@ extension CoverageTotals {
             )
         }
         let missing = missing(fewerThan: 1, in: profile)
-        lines.append("seen \(seen.count) of \(CoverageMark.allCases.count), never \(missing.count)")
+        lines.append(
+            """
+            rare states reached: \(seen.count) of \(CoverageMark.allCases.count); never reached: \
+            \(missing.count)
+            """
+        )
         for mark in missing { lines.append("     never  \(mark): \(mark.summary)") }
         return lines
     }

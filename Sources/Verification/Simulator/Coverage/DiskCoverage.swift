@@ -5,12 +5,13 @@ import Replication
 
 extension CoverageMark {
     static let disks: [CoverageMark: String] = [
-        .groupSynced: "three or more persists made durable by one sync",
+        .groupSynced: "three or more log writes made durable by one sync",
         .tailLost: "restart lost all writes that were in flight at the crash",
         .tailKept: "restart kept all writes that were in flight at the crash",
         .tailPartly: "restart kept some of the writes that were in flight at the crash",
-        .hardStateLost: "restart in an earlier term, because the hard state was in flight",
-        .voteKept: "restart with a vote in the current term",
+        .hardStateLost:
+            "node restarted in an earlier term, because its hard state was not yet durable at the crash",
+        .voteKept: "node restarted having already voted in its current term",
         .diedInsideOperation: "process crashed during a disk operation",
         .unsyncedKept: "power failure kept sectors that were never synced",
         .unsyncedGarbled: "power failure garbled sectors that were being written",
@@ -31,11 +32,11 @@ extension CoverageMark {
         .checkpointMissing: "start failed: gap between the checkpoint and the log",
         .startFailedOtherwise: "start failed for another reason",
         .startRepeated: "start succeeded after a failed attempt",
-        .injuredStart: "node with a faulty disk started with all acknowledged data",
+        .injuredStart: "node with a faulty disk started without losing any acknowledged data",
         .injuredForGood: "node kept down because its disk silently lost data",
-        .stalledDisk: "log took a second or more to become durable",
+        .stalledDisk: "log write took a second or more to become durable",
         .leaderDiskBehind: "leader's durable log was ten or more entries behind its commit index",
-        .staleDurable: "persist became durable after a later term had begun",
+        .staleDurable: "log write became durable after a later term had begun",
         .crashBeforeFirstSync: "node crashed before its first sync since starting",
     ]
 }

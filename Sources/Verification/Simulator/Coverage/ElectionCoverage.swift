@@ -12,8 +12,9 @@ extension CoverageMark {
         .voteRequestOfOldTerm: "vote request rejected because its term is stale",
         .voteRequestIgnored:
             "vote request for a later term ignored because of recent leader contact",
-        .voteAgainstLivingLeader: "vote granted for a transfer despite recent leader contact",
-        .preVoteDeniedLiveLeader: "pre-vote denied: recent leader contact",
+        .voteAgainstLivingLeader:
+            "vote granted for a leadership transfer, although the voter had recently heard from the leader",
+        .preVoteDeniedLiveLeader: "pre-vote denied: the voter recently heard from a leader",
         .preVoteDeniedStaleLog: "pre-vote denied: the candidate's log is behind",
         .preVoteDeniedOldTerm: "pre-vote denied: the proposed term is stale",
         .preVoteGrantedByLeaderless: "pre-vote granted by a node without a leader",

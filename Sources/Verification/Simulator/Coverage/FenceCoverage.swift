@@ -6,9 +6,10 @@ import Store
 
 extension CoverageMark {
     static let fences: [CoverageMark: String] = [
-        .onceParkedWithOriginal: "retry waits together with its original request, which is still waiting",
+        .onceParkedWithOriginal: "retry attached to its original request, which was still waiting",
         .onceParkedElsewhere: "retry waits on a different node than the original request",
-        .onceToldEndOfWait: "retry receives the final outcome of a request that had to wait",
+        .onceToldEndOfWait:
+            "retry received the final outcome of its original request, which had been waiting",
         .fencePassed: "write with a current fencing token",
         .fencesPassedTogether: "write with several fencing tokens, all current",
         .fenceStaleHeldByOther: "fenced write rejected: another client holds the lock",
@@ -16,14 +17,14 @@ extension CoverageMark {
         .fenceStaleOnTheWay: "fenced write rejected: its token became stale in flight",
         .fencedRepeatedWhenStale:
             "retry of a fenced write returns the first outcome, although the token is now stale",
-        .barrierReleased: "party waiting at a barrier released by the last arrival",
-        .barrierBroken: "party waiting at a barrier that broke because a lease ended",
-        .barrierRefusedBroken: "party arrived at a broken barrier",
-        .barrierReset: "party waiting at a barrier that was reset",
-        .barrierWaitTimedOut: "party's wait timed out, and its arrival still counts",
-        .barrierArrivedTwice: "party arrived again while it was waiting",
-        .barrierLeftTogether: "party waited until all had left",
-        .barrierPartyGone: "arrival withdrawn because the client disconnected",
+        .barrierReleased: "participant waiting at a barrier was released when the last participant arrived",
+        .barrierBroken: "barrier broke while a participant was waiting, because a lease ended",
+        .barrierRefusedBroken: "participant arrived at a broken barrier",
+        .barrierReset: "barrier was reset while a participant was waiting",
+        .barrierWaitTimedOut: "participant's wait at a barrier timed out, but its arrival still counts",
+        .barrierArrivedTwice: "participant arrived again at a barrier where it was already waiting",
+        .barrierLeftTogether: "participant waited until all participants had left the barrier",
+        .barrierPartyGone: "arrival at a barrier withdrawn because the client disconnected",
         .cancelledCameAfterRestore:
             "cancelled request arrived after the state was restored from a checkpoint",
     ]
@@ -40,8 +41,8 @@ final class FenceCoverage: SimulationEventListener {
     private var settled: Set<RequestID> = []
     /// The number of parties that have arrived at barriers.
     private var parties = 0
-    /// The index of the last cancellation by request id. `lateArrivals` has the indexes of the cancellation
-    /// and of the arrival for each request that arrived after it was cancelled.
+    /// The log index of the last command that cancelled a request by its id. For each request that arrived
+    /// after it was cancelled, `lateArrivals` holds the log indexes of the cancellation and of the request.
     private var cancelledAt: LogIndex?
     private var lateArrivals: [(cancelled: LogIndex, index: LogIndex)] = []
     /// The applied indexes of the states that were restored from checkpoints.

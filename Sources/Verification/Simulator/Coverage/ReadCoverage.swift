@@ -8,7 +8,8 @@ extension CoverageMark {
     static let reads: [CoverageMark: String] = [
         .readOnLeader: "linearizable read served by a leader",
         .readOnFollower: "linearizable read served by a follower",
-        .readOfQuorumOfTwo: "read index returned immediately, because follower and leader form a quorum",
+        .readOfQuorumOfTwo:
+            "read index returned immediately, because the requesting follower and the leader form a quorum",
         .readAskedAgain: "follower retried a read index request that had no response",
         .readRefusedByFormerLeader: "read index request rejected by a former leader",
         .readRefusedNoLeader: "linearizable read rejected: no known leader",
@@ -20,7 +21,7 @@ extension CoverageMark {
         .readAcrossTerms: "read served in a later term than it arrived in",
         .readDuringPause: "read was pending while its node was paused",
         .readWhileDiskFull: "linearizable read served by a node low on disk space",
-        .readBesideUnsynced: "linearizable read served while the node had persists in flight",
+        .readBesideUnsynced: "linearizable read served while the node had log writes in flight",
         .readAfterRestart: "linearizable read served within a second of a restart",
         .readIndexLate: "read index response arrived in a later term or too late",
         .staleReadBehind: "stale read returned an older state than the latest",
@@ -42,7 +43,8 @@ final class ReadCoverage: SimulationEventListener {
     private var paused: [Int: Set<UInt64>] = [:]
     private var startedAt: [Int: Instant] = [:]
     private var fetching: Set<Int> = []
-    /// The read index requests that arrived in this turn. `hasReads` is whether client reads did.
+    /// The read index requests that arrived in this event loop iteration. `hasReads` is whether any client
+    /// reads arrived in the same iteration.
     private var readIndexRequests: [(node: Int, from: NodeID)] = []
     private var hasReads = false
     private var roundsSent = false

@@ -8,15 +8,17 @@ extension CoverageMark {
     static let snapshots: [CoverageMark: String] = [
         .snapshotOffered: "leader offered a snapshot because the needed entries were compacted",
         .snapshotOfferedAgain: "leader offered a snapshot again before the first was installed",
-        .snapshotOfferUseless: "snapshot offered to a follower that has already committed its index",
-        .snapshotOfferInLog: "snapshot offered to a follower whose log contains its last entry",
+        .snapshotOfferUseless:
+            "snapshot offered to a follower that has already committed the snapshot's last index",
+        .snapshotOfferInLog:
+            "snapshot offered to a follower whose log already contains the snapshot's last entry",
         .snapshotInstalled: "snapshot installed and the log reset",
         .snapshotTooLate: "snapshot arrived after its index was already applied",
         .secondSnapshot: "second snapshot installed without a restart",
         .appendDuringFetch: "append accepted during a snapshot fetch",
         .conflictDuringFetch: "entries truncated during a snapshot fetch",
         .electedDuringFetch: "term changed during a snapshot fetch",
-        .fetchReplaced: "snapshot fetch cancelled for another leader's snapshot",
+        .fetchReplaced: "snapshot fetch cancelled in favour of a snapshot from another leader",
         .fetchFailed: "snapshot fetch failed",
         .snapshotRefused: "fetched snapshot was unusable",
         .installInterrupted: "node crashed during a snapshot fetch",

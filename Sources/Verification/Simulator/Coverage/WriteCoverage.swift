@@ -9,16 +9,17 @@ extension CoverageMark {
     static let writes: [CoverageMark: String] = [
         .writeForwarded: "write forwarded to the leader",
         .writeResent: "write forwarded or proposed again after a leader change",
-        .writeResentSameTerm: "write forwarded again in the same term after it was lost",
+        .writeResentSameTerm: "write forwarded again in the same term because the first attempt was lost",
         .forwardRefusedDeposed: "forwarded write rejected by a node that is not the leader of that term",
         .forwardRefusedOverloaded: "forwarded write rejected by a leader with too much uncommitted data",
         .forwardRefusedStorage: "forwarded write rejected by a leader low on disk space",
         .forwardUndelivered: "forwarded write definitely did not reach the leader",
         .forwardUncertain: "forwarded write may or may not have reached the leader",
-        .forwardRepeatedDropped: "duplicate batch with forwarded writes dropped",
-        .batchRepeatedDropped: "duplicate peer batch dropped",
-        .batchOfFormerLife: "batch from a peer's previous incarnation arrived after one from the current",
-        .batchOutOfOrder: "peer batch arrived out of order",
+        .forwardRepeatedDropped: "duplicate batch of peer messages dropped that contained forwarded writes",
+        .batchRepeatedDropped: "duplicate batch of peer messages dropped",
+        .batchOfFormerLife:
+            "messages that a peer sent before its restart arrived after messages that it sent since",
+        .batchOutOfOrder: "batch of peer messages arrived out of order",
         .writeRefusedNoLeader: "write rejected: no leader found in time",
         .writeRefusedNotLeader: "write rejected: not the leader, and forwarding is disabled",
         .writeRefusedOverloaded: "write rejected: too many pending writes",
@@ -29,15 +30,18 @@ extension CoverageMark {
         .unknownAppliedLate: "write took effect after its client had given up",
         .answerLost: "response to a write did not reach its client",
         .answeredByAnotherTerm: "write committed in a later term than it was sent in",
-        .answeredAfterRestartOfLeader: "write completed although its first leader had crashed",
+        .answeredAfterRestartOfLeader:
+            "write completed although the leader that first received it had crashed",
         .guardFailed: "conditional write rejected by the store",
         .rangeDeleted: "several keys deleted by one command",
-        .batchPartlyExists: "create-only batch in which some keys already existed",
+        .batchPartlyExists: "create-only batch write in which some keys already existed",
         .incrementRefused: "increment rejected by the store",
-        .historyCompacted: "history compacted",
-        .historyCompactedByCommand: "history compacted by a client's command",
+        .historyCompacted: "revision history compacted",
+        .historyCompactedByCommand: "revision history compacted by a client's command",
         .commitTimeHeld:
-            "command with an earlier timestamp than its predecessor, so the store's time did not advance",
+            """
+        command had an earlier timestamp than the previous command, so the store's clock did not advance
+        """,
     ]
 }
 

@@ -9,7 +9,7 @@ struct CrashModel {
 
     private(set) var losses = DiskLosses()
     private var random: SeededRandom
-    /// The weights are probabilities in sixteenths.
+    /// This weight and the two below are probabilities, in sixteenths.
     private let sectorKeepWeight: UInt64
     private let garbleWeight: UInt64
     private let nameKeepWeight: UInt64
@@ -60,7 +60,7 @@ struct CrashModel {
         losses.sizesLost += 1
         let low = min(durable, lowest)
         let high = max(durable, cached)
-        // A file that was written in several pieces also had the sizes in between.
+        // A file that grew through several writes may be left with any intermediate size.
         guard sectorKeepWeight > 0, high > low, random.next(below: 4) == 0 else { return durable }
         return low + Int(random.next(below: UInt64(high - low)))
     }

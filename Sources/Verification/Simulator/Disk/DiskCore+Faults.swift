@@ -54,7 +54,7 @@ extension DiskCore {
         return nil
     }
 
-    /// A cheap test of whether this fault can occur at all, made before the costlier ones.
+    /// Returns whether this fault can occur at all. This cheap check runs before the more expensive ones.
     private func mayHappen(_ fault: DiskFault) -> Bool { faults[fault] > 0 || !oneShots.isEmpty }
 
     private mutating func oneShot(among group: [DiskFault], kind: FileKinds) -> DiskFault? {
@@ -114,7 +114,8 @@ extension DiskCore {
         return fault(among: group, kind: state.files[number].kind)
     }
 
-    /// Returns the number of other positions in the file on disk where a write of as many sectors could land.
+    /// Returns the number of wrong positions in the on-disk file at which a misdirected write of this size
+    /// could land.
     private func misdirectionTargets(_ number: Int, _ bytes: Range<Int>) -> Int {
         let first = bytes.lowerBound / SimulatedFile.sectorBytes
         let count = SimulatedFile.sectors(bytes.upperBound) - first

@@ -29,13 +29,14 @@ struct DiskCore {
     /// Whether data at rest can be damaged.
     var isDecaying = false
     var faultRecords: [DiskFaultRecord] = []
-    /// The start of the last write to a log segment. `synced` is the start of the last such write that has
-    /// been synced.
+    /// The position at which the last write to a log segment began. `synced` is the same position for the
+    /// last segment write that has been synced.
     var written: (file: Int, offset: Int)?
     var synced: (file: Int, offset: Int)?
-    /// Decides how much an operation interrupted by a crash has done, and the order of directory listings.
+    /// The random generator that decides how far an operation gets before a crash interrupts it, and the
+    /// order of directory listings.
     var crashRandom: SeededRandom
-    /// Decides which faults occur.
+    /// The random generator that decides which faults occur.
     var faultRandom: SeededRandom
     private var latencyRandom: SeededRandom
     private(set) var consumed: Int64 = 0

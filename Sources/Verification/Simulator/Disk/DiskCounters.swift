@@ -41,7 +41,8 @@ public struct DiskCounters: Sendable, Equatable {
     private var faults = Self.zeros
     private static let zeros = [Int](repeating: 0, count: DiskFault.allCases.count)
 
-    /// The number of times that a fault occurred, whether at random, as a one-shot or by a direct call.
+    /// The number of times that a fault occurred, whether it was drawn at random, injected once or triggered
+    /// by a direct call.
     public internal(set) subscript(_ fault: DiskFault) -> Int {
         get { faults[fault.rawValue] }
         set { faults[fault.rawValue] = newValue }

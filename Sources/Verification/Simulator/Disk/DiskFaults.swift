@@ -35,8 +35,8 @@ public enum DiskFault: Int, CaseIterable, Sendable {
     /// Reading a durable sector throws EIO until the sector is rewritten.
     case unreadableSector
 
-    /// Whether the fault occurs without an error. Data acknowledged as durable may then be lost, or,
-    /// equivalently, appear lost to a starting node.
+    /// Whether the fault occurs without reporting an error. After such a fault, data that was acknowledged as
+    /// durable may be lost, or may appear lost to a starting node.
     public var isSilent: Bool {
         switch self {
         case .staleRead, .flippedRead, .lostWrite, .misdirectedWrite, .syncErrorLater, .bitRot,

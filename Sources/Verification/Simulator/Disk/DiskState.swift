@@ -178,7 +178,8 @@ struct DiskState: Sendable {
     /// Simulates a power failure. Afterwards the cache matches the disk.
     mutating func loseUnsynced(_ model: inout CrashModel) {
         opens = []
-        // Touch only what must change, so that the rest stays shared with the disk that this is a copy of.
+        // Modify only what must change. This state may be a copy of another disk, and unmodified data stays
+        // shared with that disk.
         if unlinked > 0 || directories.contains(where: { !$0.pending.isEmpty }) { loseNames(&model) }
         for number in files.indices where files[number].hasUnsyncedChanges || files[number].hasLateError {
             change(number) { $0.crash(&model) }

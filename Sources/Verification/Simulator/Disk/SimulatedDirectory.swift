@@ -98,8 +98,8 @@ struct SimulatedDirectory: Sendable {
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Makes some changes durable. The others stay pending, except those superseded by a later durable
-    /// change, which would otherwise move a file or name back.
+    /// Makes the selected directory changes durable. The other changes stay pending, unless a later durable
+    /// change supersedes them: applying a superseded change afterwards would undo the later one.
     mutating func flushSome(_ isFlushed: [Bool]) {
         var rest: [NameChange] = []
         for (change, isFlushed) in zip(pending, isFlushed) {

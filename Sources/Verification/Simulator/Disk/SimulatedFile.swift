@@ -1,5 +1,6 @@
-// A file of a simulated disk stores its cached contents, plus the on-disk contents of the sectors that
-// differ. A sync therefore only discards data, and a crash touches only the sectors that were written.
+// A file of a simulated disk stores its cached contents, plus the on-disk contents of the sectors that differ
+// from the cache. A sync only has to discard those saved sectors, and a crash touches only the sectors that
+// were written.
 
 import Primitives
 
@@ -165,7 +166,7 @@ struct SimulatedFile: Sendable {
     }
 
     /// Makes a random subset of the written sectors durable, and possibly the size. With `fails`, at least
-    /// one sector is not flushed, and the cache marks those that were not as clean.
+    /// one sector is not flushed, and the cache wrongly marks the unflushed sectors as clean.
     mutating func flushSome(using random: inout SeededRandom, fails: Bool) {
         let written = saved.count { flags[Int($0.sector)] == [.differs, .written] }
         guard written > 0 || durableSize != bytes.count else { return }
@@ -212,7 +213,8 @@ struct SimulatedFile: Sendable {
             }
         }
         saved = kept
-        // Detached sectors keep the buffer alive, so compact it before it grows too large.
+        // Detached sectors survive a sync, so `savedBytes` may never become empty. Compact it before it grows
+        // too large.
         if savedBytes.count > 2 * Self.sectorBytes * (kept.count + 32) || kept.isEmpty { compactSaved() }
     }
 
@@ -381,7 +383,8 @@ struct SimulatedFile: Sendable {
             || older.contains { isVisible($0) && sectors.contains(Int($0.sector)) }
     }
 
-    /// Overlays those older contents on `buffer`, which holds the bytes of `range`.
+    /// Overlays the stale contents of the sectors in `range` (see `hasStaleData`) on `buffer`, which holds
+    /// the bytes of that range.
     func readStale(_ range: Range<Int>, in buffer: inout [UInt8]) {
         for entry in older where isVisible(entry) { overlay(entry, of: olderBytes, on: range, in: &buffer) }
         for entry in saved { overlay(entry, of: savedBytes, on: range, in: &buffer) }

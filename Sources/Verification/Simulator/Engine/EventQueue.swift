@@ -43,7 +43,7 @@ enum ScheduledEvent: Sendable {
     /// A fetch has failed or timed out; `attempt` identifies stale failures.
     case fetchFailed(fetch: Int32, generation: Int32, attempt: Int32)
 
-    /// The peer state request of a node that has just started arrives.
+    /// A peer receives the request in which a newly started node asks what the peer knows of its state.
     case peerStateRequest(Int32)
     /// The reply to a peer state request arrives, or the request fails.
     case peerStateReply(peerStateRequest: Int32)
@@ -63,7 +63,7 @@ enum ScheduledEvent: Sendable {
     case faultEnds(Int32)
     /// A flapping partition toggles.
     case flap(Int32)
-    /// The safety phase is over.
+    /// The safety phase, in which faults are injected, is over.
     case heal
     /// The operator requests a membership change.
     case membershipChange(Int32)

@@ -1,7 +1,7 @@
 public import Primitives
 
-/// Shrinks a failing plan to a smaller one that violates the same invariant. The search is greedy and has a
-/// bounded number of attempts.
+/// Shrinks the plan (faults, clients and limits) of a failing run to a smaller plan that violates the same
+/// invariant. The search is greedy and has a bounded number of attempts.
 public struct Minimizer {
     /// The smallest reduction found.
     public private(set) var best: Reduction
@@ -52,7 +52,8 @@ public struct Minimizer {
         return true
     }
 
-    /// Drops the time after the failure, if the failure occurs before the faults end.
+    /// Shortens the fault injection phase so that it ends just after the failure, if the failure occurred
+    /// during that phase.
     private mutating func shorten(to failedAt: Instant) {
         guard failedAt.nanoseconds < plan.safety.nanoseconds else { return }
         var reduction = best

@@ -36,7 +36,7 @@ struct NodeClock: Sendable {
         guard instant != .never else { return nil }
         let elapsed = instant.nanoseconds - base.own
         guard driftPPM != 0, elapsed > 0 else { return base.true + elapsed }
-        // Both divisions round, so start slightly earlier.
+        // Both divisions round, so start the search slightly before the estimate.
         let estimate = Int64(Int128(elapsed) * 1_000_000 / Int128(1_000_000 + driftPPM))
         var time = base.true + max(0, estimate - 2)
         while localTime(time) < instant.nanoseconds { time += 1 }

@@ -35,8 +35,8 @@ public final class SimulatedNode {
     public internal(set) var state = State.down
     /// The number of times that the process has started.
     public internal(set) var incarnation = 0
-    /// The production node. After a crash it is the last state of the process; before the first start it is
-    /// nil.
+    /// The production `Node` that this machine runs. After a crash it holds the last state of the process;
+    /// before the first start it is nil.
     public internal(set) var core: Node?
     /// The commands queued for the log thread and not yet executed, oldest first.
     public var pendingLog: [LogCommand] { (log?.running ?? []) + (log?.inbox ?? []) }
@@ -56,7 +56,7 @@ public final class SimulatedNode {
     var acknowledged = AcknowledgedState()
     /// Whether the disk was damaged without reporting an error.
     var hasDiskDamage = false
-    /// Whether a divergence was injected into the node's state.
+    /// Whether the node's state was deliberately corrupted, so that it differs from the other replicas.
     var hasDiverged = false
     /// Whether the disk damage may be of a kind that a starting node cannot detect by itself.
     var hasUndetectableDamage = false
@@ -69,8 +69,8 @@ public final class SimulatedNode {
     /// The backup download before the node's first start. `backup` holds its result.
     var fetching: BackupFetch?
     var backup: FetchedBackup?
-    /// The node's peers as of `followedChanges` membership changes. `departed` holds the former peers that
-    /// have not been notified yet.
+    /// The node's peers after it has seen `followedChanges` membership changes. `departed` holds the former
+    /// peers that have not yet been notified of their removal.
     var peers: [NodeID] = []
     var followedChanges: UInt64 = 0
     var departed: [NodeID] = []
@@ -100,7 +100,7 @@ public final class SimulatedNode {
 
     /// The check that decides whether the node may vote.
     var voteEligibility: VoteEligibility?
-    /// Whether that check is still in progress.
+    /// Whether the node is still checking with its peers that it may vote.
     var isCheckingEligibility = false
     var log: LogThread?
     var checkpoints: CheckpointThread?
@@ -124,7 +124,7 @@ public final class SimulatedNode {
     var parked: [RequestID: [UInt64]] = [:]
     /// The slowdown factors of the active slow-disk faults.
     var diskSlowdowns: [Int] = []
-    /// The number of consecutive turns with an empty inbox.
+    /// The number of consecutive event loop iterations with an empty inbox.
     var idleTurns = 0
     /// The number of consecutive failed starts.
     var startFailures = 0
@@ -186,11 +186,11 @@ final class LogThread {
     var running: [LogCommand] = []
     /// The reports not yet delivered.
     var reports: [LogReport] = []
-    /// Whether the batch's writes are done and its follow-up work has run too.
+    /// Whether the thread has written the current batch of commands and has also run the follow-up work.
     var isFinishing = false
-    /// The time at which the batch was dequeued.
+    /// The time at which the current batch of commands was dequeued.
     var began: Int64 = 0
-    /// The persists that are waiting for disk space.
+    /// The log writes that are waiting for disk space.
     var unacknowledged: [Persist] = []
     /// The error that ended the thread.
     var failure: String?
@@ -226,14 +226,15 @@ struct AcknowledgedState: Sendable {
     var vote: NodeID?
     var last = LogPosition.origin
 
-    /// Records a persist that became durable.
+    /// Records a log write that became durable.
     mutating func add(_ persist: Persist) {
         if let state = persist.hardState { (term, vote) = (state.term, state.vote) }
         if let position = persist.resetTo { last = position }
         if let entry = persist.entries.last { last = LogPosition(index: entry.index, term: entry.term) }
     }
 
-    /// Returns whether a node that recovered this state has lost something that was acknowledged.
+    /// Returns whether `recovered`, the state that a node read from disk, lacks any part of this acknowledged
+    /// state.
     func isMissing(by recovered: AcknowledgedState) -> Bool {
         if recovered.term < term || (recovered.term == term && vote != nil && recovered.vote != vote) {
             return true

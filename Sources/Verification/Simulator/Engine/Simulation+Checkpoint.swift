@@ -1,11 +1,11 @@
-// The checkpoint thread. Like the log thread, it works in small batches, each executed at the start or the
-// end of its simulated duration.
+// The simulated checkpoint thread. It executes commands in small batches. Each batch takes some simulated
+// time, and runs at either the start or the end of that time.
 
 import NodeCore
 import Primitives
 
 extension Simulation {
-    /// Starts the checkpoint thread's next batch, if it has work.
+    /// Starts the checkpoint thread's next batch of commands, if any are queued.
     func wakeCheckpoint(_ node: SimulatedNode) {
         guard let thread = node.checkpoints, thread.state == .idle, node.state == .running else { return }
         if time >= thread.wakeAt { thread.wakeAt = .max }

@@ -10,7 +10,7 @@ import Primitives
 import WAL
 
 extension Simulation {
-    /// Starts the log thread's next batch, if it has work.
+    /// Starts the log thread's next batch of commands, if any are queued.
     func wakeLog(_ node: SimulatedNode) {
         guard let log = node.log, log.state == .idle, node.state == .running else { return }
         if time >= log.wakeAt { log.wakeAt = .max }
@@ -90,7 +90,7 @@ extension Simulation {
             log.unacknowledged.removeAll()
             return
         }
-        // The disk is full, so these persists are written later.
+        // The disk is full, so these log writes are completed later.
         for case .persist(let persist) in log.running { log.unacknowledged.append(persist) }
     }
 
@@ -119,7 +119,7 @@ extension Simulation {
         if log.state == .idle { wakeLog(node) }
     }
 
-    /// Runs the follow-up work after a batch's writes.
+    /// Runs the log manager's follow-up work after a batch of commands has been written.
     private func finish(_ node: SimulatedNode, _ log: LogThread) {
         do throws(WALError) {
             _ = try log.manager.finish(at: node.clock.now(time), into: &log.reports)

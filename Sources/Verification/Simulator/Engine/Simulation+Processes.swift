@@ -43,9 +43,9 @@ extension Simulation {
             if node.lostState != nil, !hasDetectedLoss, !node.hasUndetectableDamage {
                 fail(
                     "I44",
-                    "n\(node.index + 1) started with a log up to \(replica.raft.lastPosition) in term "
-                        + "\(replica.raft.term) although it had acknowledged \(node.acknowledged), and "
-                        + "missed detectable disk damage")
+                    "n\(node.index + 1) failed to notice detectable disk damage: it started in term "
+                        + "\(replica.raft.term) with a log ending at \(replica.raft.lastPosition), "
+                        + "although it had acknowledged \(node.acknowledged)")
                 return
             }
             node.voteEligibility = VoteEligibility(
@@ -90,7 +90,8 @@ extension Simulation {
         guard node.joinsLater else { return node.settings.voters.filter { $0 != node.id } }
         node.disk.crash(using: &node.random, power: false)
         failStart(
-            node, "it joined the cluster, but its data directory has no member list", permanently: false)
+            node, "the node joined the cluster, but its data directory has no member list", permanently: false
+        )
         return nil
     }
 

@@ -1,5 +1,5 @@
-// A node's event loop. Each turn feeds all queued items to the node, and performs the effects that it
-// returns.
+// A node's event loop. Each iteration (a turn) feeds all queued items to the node, and performs the effects
+// that the node returns.
 
 import Consensus
 import NodeCore
@@ -195,7 +195,8 @@ extension SimulatedNode {
 }
 
 extension Node {
-    /// Mutating, because Swift unwraps an optional in place only for a mutating method.
+    /// Runs `body` on the node in place. This method is mutating because Swift unwraps an optional without
+    /// copying only for a mutating method.
     @inline(never) fileprivate mutating func withInPlace<Result>(to body: (inout Node) -> Result) -> Result {
         body(&self)
     }

@@ -7,7 +7,8 @@ import Replication
 import WAL
 
 extension Simulation {
-    /// Advances a node's vote eligibility check by one turn. Returns false if the process ended during it.
+    /// Runs one step of the check that decides whether a node may vote. Returns false if the process ended
+    /// during that step.
     func advanceVoteEligibility(of node: SimulatedNode, _ localTime: Instant, _ wall: WallTime) -> Bool {
         guard node.isCheckingEligibility, node.core != nil else { return true }
         for (peer, number) in node.voteEligibility?.dueQueries(at: localTime) ?? [] {
@@ -30,21 +31,34 @@ extension Simulation {
         statistics.rejoined += 1
         let raft = node.core!.replica.raft
         if !raft.hasRecovered(lostState) {
-            fail("I59", "\(raft) regained its vote without recovering \(lostState)")
+            fail(
+                "I59",
+                """
+                a node may vote again although it has not recovered the state that it lost (\(lostState)); \
+                its Raft state is \(raft)
+                """
+            )
         }
         return true
     }
 
-    /// Handles a node that is about to vote although it has lost data. That is a violation if the node knew
-    /// of the loss. If it could not reach a peer that knew in time, the operator replaces the disk. Returns
-    /// false if the process ended.
+    /// Handles a node that is about to vote although it has lost data. If the node knew of the loss, this is
+    /// a violation. Otherwise no peer that knew of the loss was reachable in time, and the operator replaces
+    /// the disk. Returns false if the process ended.
     private func handleUndetectedLoss(_ node: SimulatedNode, _ lostState: AcknowledgedState) -> Bool {
         if node.hasDetectedLoss || node.lossReporter != nil {
-            let source = node.lossReporter.map { "learned that from n\($0)" } ?? "detected that"
-            fail("I59", "n\(node.index + 1) has lost \(lostState), \(source), and can still vote")
+            let source =
+                node.lossReporter.map { "learned of the loss from n\($0)" } ?? "detected the loss itself"
+            fail(
+                "I59",
+                """
+                n\(node.index + 1) can still vote, although it lost acknowledged state (\(lostState)) and \
+                \(source)
+                """
+            )
             return true
         }
-        // End this turn here, because the calls below may run the turns of other nodes.
+        // End this event loop iteration here, because the calls below may run the event loops of other nodes.
         events.removeAll()
         statistics.silentLosses += 1
         emit(.failedToStart(node: node.index, reason: "its disk has silently lost durable data"))
@@ -61,7 +75,8 @@ extension Simulation {
         node.disk.cancelInjections()
         node.isDiskReplaced = true
         recordDataLoss(of: node)
-        // A node that joined got its id from the cluster, which never reuses an id.
+        // A node that joined later got its id from the cluster, and ids are never reused. After losing its
+        // disk it must be replaced by a new member.
         if node.joinsLater { replace(node) }
     }
 
@@ -94,7 +109,7 @@ extension Simulation {
         if event == .rejoins(isOldCopy: true), !node.hasLostData, !node.hasDiskDamage {
             fail(
                 "I59",
-                "n\(node.index + 1) has lost no data, but concluded from the reply of n\(peer) that it has"
+                "n\(node.index + 1) wrongly concluded from the reply of n\(peer) that it had lost data"
             )
         }
     }
@@ -105,7 +120,7 @@ extension Raft {
     fileprivate func hasRecovered(_ acknowledged: AcknowledgedState) -> Bool {
         var durable = AcknowledgedState(of: self)
         durable.last = LogPosition(index: durableIndex, term: self.term(at: durableIndex) ?? .zero)
-        // A vote for itself does not matter, because the candidacy ended with the process.
+        // A node's vote for itself may safely be lost, because its candidacy ended when the process did.
         let isTermKept = term >= acknowledged.term || acknowledged.vote == id
         return isTermKept && durable.reaches(acknowledged.last)
     }

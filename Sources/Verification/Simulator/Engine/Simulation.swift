@@ -1,5 +1,5 @@
 // A whole cluster in one thread: the production node, log and checkpoint code, driven in virtual time. The
-// plan determines the entire run.
+// ``Plan``, which is generated from a seed, determines the entire run.
 
 import Consensus
 import NodeCore
@@ -40,7 +40,8 @@ public final class Simulation {
     var events: [NodeEvent] = []
     var effects: [NodeEffect] = []
 
-    /// The revisions created by operations outside the recorded history.
+    /// The revisions created by operations that the linearizability check does not record, such as lease
+    /// expiry.
     var otherRevisions = ExternalRevisions()
 
     /// The machines that have tried to join, in order of arrival.
@@ -168,7 +169,8 @@ public final class Simulation {
         }
     }
 
-    /// Whether there are observers. If not, steps that only they need can be skipped.
+    /// Whether there are observers. Without observers, the simulation can skip emitting steps that only
+    /// observers need.
     var isObserved: Bool { !observers.isEmpty }
 }
 

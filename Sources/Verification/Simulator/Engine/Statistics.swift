@@ -8,7 +8,7 @@ public struct Statistics: Sendable {
     public internal(set) var events: UInt64 = 0
     /// Steps emitted to observers.
     public internal(set) var steps: UInt64 = 0
-    /// Event loop turns.
+    /// Event loop iterations.
     public internal(set) var turns = 0
     /// Requests between nodes.
     public internal(set) var peerRequests = 0

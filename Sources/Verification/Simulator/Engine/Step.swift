@@ -64,7 +64,7 @@ public struct Turn {
     public let effects: [NodeEffect]
 }
 
-/// A batch that a log thread has executed.
+/// A batch of commands that a log thread has executed.
 public struct LogTurn {
     package let node: Int
     /// The incarnation of the node's process.
@@ -75,7 +75,7 @@ public struct LogTurn {
     public let reports: [LogReport]
 }
 
-/// A batch that a checkpoint thread has executed.
+/// A batch of commands that a checkpoint thread has executed.
 public struct CheckpointTurn {
     package let node: Int
     /// The incarnation of the node's process.
@@ -92,7 +92,7 @@ public struct Transmission: Sendable, Equatable {
     public enum Kind: String, Sendable {
         /// A batch of messages.
         case request
-        /// The response to a batch.
+        /// The response to a batch of messages.
         case answer
         /// A snapshot chunk, or the request for one.
         case part
@@ -102,7 +102,7 @@ public struct Transmission: Sendable, Equatable {
     public let from: Int
     /// The receiver's index.
     public let to: Int
-    /// The number of the batch or of the fetch.
+    /// The number that identifies the batch of messages or the snapshot fetch.
     public let number: UInt64
     /// The kind of message.
     public let kind: Kind
@@ -131,8 +131,8 @@ public enum ExitCause: Sendable, Equatable, CustomStringConvertible {
 public enum Phase: String, Sendable {
     /// Any fault may occur.
     case safety
-    /// The faults have ended for the healthy set, which must make progress while clients keep sending
-    /// requests.
+    /// The faults have ended for at least a majority of nodes (the healthy set). These nodes must make
+    /// progress while clients keep sending requests.
     case liveness
     /// The clients have stopped. All pending requests must complete, and the nodes must converge.
     case settling

@@ -15,8 +15,8 @@ public final class TraceLines: Observer {
         "time    true time since the run began, in seconds; nodes cannot see it",
         "who     n1, n2, … nodes; c0, c1, … clients; -- the environment",
         "role    L leader, C candidate, P pre-candidate, F follower; then term, commit index and last index",
-        "what    inputs: >peer request, <peer response, !failure, disk and checkpoint reports; effects "
-            + "follow after ->",
+        "what    inputs (> peer request, < peer response, ! failure, or a disk or checkpoint report), "
+            + "then -> and the resulting effects",
     ]
 
     private let sink: ((String) -> Void)?

@@ -34,9 +34,9 @@ enum TraceText {
         case .log(let report): text(report)
         case .checkpoint(let report): text(report)
         case .fetched(let id, let offset, let bytes, let isLast):
-            "fetched \(id): \(bytes.count) bytes at \(offset)\(isLast ? ", the last" : "")"
+            "fetch \(id) received \(bytes.count) bytes at offset \(offset)\(isLast ? ", last chunk" : "")"
         case .fetchFailed(let id): "!fetch \(id) failed"
-        case .hashed(let round, _): "hashed \(round.index)"
+        case .hashed(let round, _): "state hashed at index \(round.index)"
         }
     }
 
@@ -46,9 +46,10 @@ enum TraceText {
         case .checkpoint(let command): text(command)
         case .post(let envelope): "request n\(envelope.to).\(envelope.batch)\(text(envelope.messages))"
         case .respond(_, let envelope, _): "respond n\(envelope.to)\(text(envelope.messages))"
-        case .fetch(let id, let reference, let source): "fetch \(id): \(reference.position) from n\(source)"
+        case .fetch(let id, let reference, let source):
+            "fetch \(id): snapshot \(reference.position) from n\(source)"
         case .cancelFetch(let id): "cancel fetch \(id)"
-        case .consistency(.hash(_, let round)): "hash \(round.index)"
+        case .consistency(.hash(_, let round)): "hash the state at index \(round.index)"
         case .consistency(.cancel): "cancel hashing"
         case .consistency(.compared(let comparison)): DigestMessage.result(comparison).summary
         case .client(let effect): text(effect)
@@ -59,16 +60,19 @@ enum TraceText {
         switch effect {
         case .applied(let token, _, let outcome): "#\(token) \(text(outcome))"
         case .rejected(let token, _, let rejection): "#\(token) rejected: \(rejection)"
-        case .readable(let token): "#\(token) readable"
+        case .readable(let token): "#\(token) read can be served"
         case .readRejected(let token, let rejection): "#\(token) read rejected: \(rejection)"
         case .transition(let transition):
-            "\(transition.from) to \(transition.to), term \(transition.term): \(transition.reason)"
+            """
+            role changed from \(transition.from) to \(transition.to) in term \(transition.term): \
+            \(transition.reason)
+            """
         case .transferEnded(let target, let outcome):
             "transfer to \(target.map { "n\($0)" } ?? "anyone") ended: \(outcome)"
-        case .settled(let id, let outcome): "\(id) settled: \(text(outcome))"
+        case .settled(let id, let outcome): "waiting request \(id) completed: \(text(outcome))"
         case .changed(let row): "changed: \(row)"
         case .stepped(let step): "transition: \(step)"
-        case .replaced: "the state was replaced"
+        case .replaced: "the store's state was replaced"
         case .announced(let id, let announcement): "\(id) broadcasts \(announcement.body.count) bytes"
         case .messageEnded(let number, let wasTaken): "message \(number) \(wasTaken ? "taken" : "expired")"
         case .deliver(let note): "message for \(note.recipient)"
@@ -106,9 +110,10 @@ enum TraceText {
     static func text(_ report: LogReport) -> String {
         switch report {
         case .persisted(let sequence, _): "persisted \(sequence)"
-        case .read(let replicate, let entries): "read \(entries.count) from \(replicate.range.lowerBound)"
+        case .read(let replicate, let entries):
+            "read \(entries.count) entries from index \(replicate.range.lowerBound)"
         case .inspected: "shown"
-        case .compact(_, let first): "compacted, begins at \(first)"
+        case .compact(_, let first): "log compacted, first index is now \(first)"
         case .size(let bytes): "log of \(bytes) bytes"
         case .storage(let isShort): isShort ? "DISK FULL" : "disk has free space"
         }
@@ -118,10 +123,10 @@ enum TraceText {
         switch command {
         case .write(_, let reference): "write checkpoint \(reference.position)"
         case .abort: "abort checkpoint"
-        case .serve(_, let position, let offset, _): "serve \(position) at \(offset)"
-        case .beginReceiving(let reference): "begin receiving \(reference.position)"
+        case .serve(_, let position, let offset, _): "serve snapshot \(position) from offset \(offset)"
+        case .beginReceiving(let reference): "begin receiving snapshot \(reference.position)"
         case .receive(_, let offset, let bytes, let isLast):
-            "receive \(bytes.count) bytes at \(offset)\(isLast ? ", the last" : "")"
+            "receive \(bytes.count) snapshot bytes at offset \(offset)\(isLast ? ", last chunk" : "")"
         case .stop: "stop"
         }
     }
@@ -132,7 +137,7 @@ enum TraceText {
             "checkpoint \(reference.position) written, \(bytes) bytes, compact below \(cutBelow)"
         case .failed(let reason): "checkpoint failed: \(reason)"
         case .part(_, let offset, let bytes, let total):
-            "chunk of \(bytes?.count ?? -1) bytes at \(offset) of \(total)"
+            "snapshot chunk of \(bytes?.count ?? -1) bytes at offset \(offset), total size \(total)"
         case .snapshotLoaded(_, let reference): "snapshot \(reference.position) loaded"
         case .snapshotStored(let reference): "snapshot \(reference.position) stored"
         case .damaged(let position, let reason): "checkpoint \(position) is damaged: \(reason)"
@@ -211,7 +216,7 @@ extension TraceText {
                 + (createOnly ? " (create only)" : "")
         case .compact(let revision): "compact \(revision)"
         case .leasedPut(let key, let value, let condition, _, let lease):
-            "put \(text(key)) = \(text(value)) under \(lease)\(condition.map { " if \($0)" } ?? "")"
+            "put \(text(key)) = \(text(value)) with lease \(lease)\(condition.map { " if \($0)" } ?? "")"
         case .coordinate(let command): "\(command)"
         case .typed(let type, let operation): "\(text(operation)) as \(type)"
         case .fenced(let fences, let operation): "\(text(operation)) fenced by \(fences)"
@@ -221,13 +226,16 @@ extension TraceText {
 
     static func text(_ outcome: Outcome) -> String {
         switch outcome {
-        case .put(let put): "put at \(put.revision)"
-        case .deleted(let count, let revision, _): "deleted \(count) at \(revision)"
-        case .incremented(let value, let revision, _): "now \(value) at \(revision)"
-        case .batch(let results, let revision): "batch of \(results.count) at \(revision)"
+        case .put(let put): "put at revision \(put.revision)"
+        case .deleted(let count, let revision, _): "deleted \(count) keys at revision \(revision)"
+        case .incremented(let value, let revision, _): "incremented to \(value) at revision \(revision)"
+        case .batch(let results, let revision): "batch of \(results.count) puts at revision \(revision)"
         case .compacted(let revision): "compacted \(revision)"
         case .transaction(let outcome, let revision):
-            "\(outcome.succeeded ? "then" : "else") at \(revision): \(outcome.recorded(upTo: nil).summary)"
+            """
+            \(outcome.succeeded ? "then" : "else") branch at revision \(revision): \
+            \(outcome.recorded(upTo: nil).summary)
+            """
         case .replayed(let outcome, let original): "replay of \(original): \(text(outcome))"
         case .coordinated(let outcome): "\(outcome)"
         case .rejected(let rejection): "rejected by the store: \(rejection)"
@@ -238,11 +246,15 @@ extension TraceText {
         switch outcome {
         case .written(let outcome): text(outcome)
         case .item(let item, let revision):
-            "\(item.map { "\(text($0.value)) of \($0.modRevision)" } ?? "nothing") at \(revision)"
+            """
+            \(item.map { "\(text($0.value)) (mod revision \($0.modRevision))" } ?? "nothing") at revision \
+            \(revision)
+            """
         case .items(let items, let more, let revision):
             "\(items.map { "\(text($0.key))=\(text($0.value))" }.joined(separator: " "))"
                 + "\(more ? " …" : "") at \(revision)"
-        case .evaluated(let outcome, let revision): "would be \(text(outcome)), seen at \(revision)"
+        case .evaluated(let outcome, let revision):
+            "evaluated at revision \(revision), the outcome would be: \(text(outcome))"
         case .refused(let reason): "REJECTED: \(reason)"
         case .unknown(let reason): "UNKNOWN: \(reason)"
         }

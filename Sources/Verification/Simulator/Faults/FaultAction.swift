@@ -36,7 +36,7 @@ public enum Partition: Sendable, Equatable, CustomStringConvertible {
     case halves(UInt64, oneWay: Bool)
     /// Two halves that are cut off from each other, while this node reaches both.
     case bridge(Int, UInt64)
-    /// A node and the one at this offset from it reach only each other.
+    /// The target node and the node at this offset from it can reach each other, but no other node.
     case isolatePair(Target, Int)
     /// Only the link between two nodes is cut; with `oneWay`, in one direction.
     case pair(Int, Int, oneWay: Bool)
@@ -121,15 +121,16 @@ public enum FaultAction: Sendable, Equatable {
     case lowBandwidth(Target, rate: Int)
     /// Limits the machine's free memory to `left` bytes.
     case lowMemory(Target, left: Int)
-    /// A member runs the first release, so nodes that start from now on must use its formats.
+    /// A member runs Parley's first release, so nodes that start from now on must use that release's data
+    /// formats.
     case oldRelease
 
     /// The kinds of damage to durable data.
     public enum Damage: String, Sendable {
         /// A bit flips in an older segment of the log.
         case rotOldSegment
-        /// A bit flips in the newest segment, before its last synced write, which proves that the damaged
-        /// data was durable.
+        /// A bit flips in the newest segment, before the last synced write. That later write lets recovery
+        /// tell the damage from a torn write.
         case rotNewestSegment
         /// A bit flips in a checkpoint.
         case rotCheckpoint
@@ -170,8 +171,8 @@ extension FaultAction: CustomStringConvertible {
         case .slowDisk(let target, let factor): "disk of \(target) takes \(factor) times as long"
         case .diskFull(let target, let left): "disk of \(target) has only \(left) bytes free"
         case .diskError(let target, let fault, let skipping):
-            "\(fault) on \(target) after \(skipping) operations"
-        case .damage(let target, let damage): "\(damage) on \(target)"
+            "disk fault \(fault) on \(target) after \(skipping) disk operations"
+        case .damage(let target, let damage): "disk damage \(damage) on \(target)"
         case .stepWallClock(let target, let amount): "wall clock of \(target) jumps by \(amount) ms"
         case .drift(let target, let amount): "clock of \(target) runs \(amount) ppm fast"
         case .transfer(let node, let requested):
@@ -179,21 +180,22 @@ extension FaultAction: CustomStringConvertible {
         case .partition(let partition): "partition: \(partition)"
         case .flapping(let partition, let period):
             "partition that flaps every \(period.milliseconds) ms: \(partition)"
-        case .clog(let from, let to): "n\(from + 1) to n\(to + 1) clogged"
+        case .clog(let from, let to): "messages from n\(from + 1) to n\(to + 1) held back"
         case .reset(let a, let b): "connections between n\(a + 1) and n\(b + 1) break"
         case .loss(let rate): "\(rate) messages per million lost"
         case .delay(let span): "all messages delayed by about \(span.milliseconds) ms"
         case .partitionClients(let target): "clients cut off from \(target)"
         case .duplicateRequests(let span): "all requests duplicated after \(span.milliseconds) ms"
         case .loadSpike(let factor, let impatient, let target):
-            "clients call \(target.map { "\($0) " } ?? "")\(factor) times as often"
+            "clients send requests \(target.map { "to \($0) " } ?? "")\(factor) times as often"
                 + (impatient ? ", with a short timeout" : "")
         case .loseDisk(let target): "disk of \(target) lost"
-        case .restoreOldDisk(let target): "disk of \(target) copied, and restored from the copy at the end"
+        case .restoreOldDisk(let target):
+            "disk of \(target) copied, and rolled back to the copy when the fault ends"
         case .swapDisks(let a, let b): "disks of n\(a + 1) and n\(b + 1) swapped"
         case .lowBandwidth(let target, let rate): "bandwidth of \(target) limited to \(rate) bytes per second"
         case .lowMemory(let target, let left): "memory of \(target) has only \(left) bytes free"
-        case .oldRelease: "a member runs the first release"
+        case .oldRelease: "a member runs Parley's first release"
         }
     }
 
@@ -235,7 +237,7 @@ extension FaultAction: CustomStringConvertible {
 
 /// A fault in a run's schedule.
 public struct PlannedFault: Sendable, Equatable, CustomStringConvertible {
-    /// The fault's number in the original plan, which reductions do not change.
+    /// The fault's number in the original plan. It stays the same when the minimizer removes other faults.
     public var number: Int
     /// The start time.
     public var at: Instant

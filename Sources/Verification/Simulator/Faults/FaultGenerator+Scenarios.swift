@@ -46,9 +46,9 @@ extension FaultGenerator {
 
     private mutating func follower() -> Int { familyRandom.number(in: 1...(plan.machineCount - 1)) }
 
-    /// Partitions the leader and one follower from the others. Requests to this minority must not be served
-    /// from its state while the majority moves on. The follower's disk may be slow, so that its entries are
-    /// truncated before they are durable.
+    /// Partitions the leader and one follower from the others. These two nodes must not serve requests from
+    /// their stale state while the majority moves on. The follower's disk may be slow, so that its entries
+    /// are truncated before they are durable.
     private mutating func drawMinorityLeader() {
         let (offset, duration, at) = (follower(), span(800, 3000), moment(leaving: .seconds(5)))
         addLoadSpike(at: at, duration: duration + .milliseconds(500), impatient: familyRandom.coinFlip())
@@ -166,9 +166,9 @@ extension FaultGenerator {
         add(familyRandom.coinFlip() ? .kill(node) : .powerCut(node), duration: span(10, 1000), at: crashAt)
     }
 
-    /// Loses a disk, or restores it from an older copy, while another node is behind, and then kills the
-    /// leader, which has all entries. The remaining two must not conclude that the missing entries never
-    /// existed.
+    /// Loses a node's disk, or restores it from an older copy, while a second node is behind. Then kills the
+    /// leader, which has all entries. The two nodes that lack entries must not conclude that those entries
+    /// never existed.
     private mutating func drawDataLoss() {
         let node = familyRandom.pick(plan.damageableNodes)
         let (at, duration) = (moment(leaving: .seconds(8)), span(500, 3000))

@@ -160,7 +160,8 @@ public struct Knobs: Sendable {
         store.historyAge = Int64(random.logUniform(1...10_000))
         store.historyBytes = random.logUniform(512...65_536)
         store.stepsPerCommand = random.number(in: 1...8)
-        // Reuse this value rather than drawing new ones, so that existing seeds produce the same plans.
+        // Reuse `stepsPerCommand` rather than drawing new random values, so that existing seeds produce the
+        // same plans.
         store.deletionBatchSize = store.stepsPerCommand
         replica.changesPerTurn = store.stepsPerCommand
         record(.history, "minimumRevisions", Int(store.minimumRevisions))

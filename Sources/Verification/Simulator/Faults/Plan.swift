@@ -42,7 +42,7 @@ public struct Plan: Sendable {
     public internal(set) var machineFault: MachineFault?
     /// The membership changes, in time order. Most runs have none.
     public internal(set) var members: [PlannedMembershipChange] = []
-    /// The reduction that was applied.
+    /// The parts that were removed from this plan to minimize a failing run.
     public internal(set) var reduction = Reduction()
 
     /// The seeds of the random streams used during the run.
@@ -88,7 +88,7 @@ public struct Plan: Sendable {
 
     /// A human-readable description, as lines.
     public var description: [String] {
-        let joining: String = joiningCount > 0 ? "\(joiningCount) may join, " : ""
+        let joining: String = joiningCount > 0 ? "up to \(joiningCount) more may join, " : ""
         let kinds: String = families.isEmpty ? "none" : families.map(\.rawValue).joined(separator: " ")
         var lines: [String] = [
             "seed 0x\(hexadecimal(seed, digits: 16)), profile \(profile.rawValue), \(nodeCount) nodes, "
@@ -100,15 +100,17 @@ public struct Plan: Sendable {
         ]
         lines += clients.map { "  \($0)" }
         if !knobs.overrides.isEmpty {
-            lines.append("small limits: " + knobs.overrides.map(\.text).joined(separator: ", "))
+            lines.append("reduced limits: " + knobs.overrides.map(\.text).joined(separator: ", "))
         }
-        if !damageableNodes.isEmpty { lines.append("damage only on: \(names(of: damageableNodes))") }
+        if !damageableNodes.isEmpty {
+            lines.append("disk damage allowed only on: \(names(of: damageableNodes))")
+        }
         let lazy: [Int] = machines.indices.filter { machines[$0].checkpointsRarely }
-        if !lazy.isEmpty { lines.append("few checkpoints on: \(names(of: lazy))") }
-        let transfer: String = endsWithTransfer ? ", then a transfer" : ""
-        let cut: String = endsWithLinkCut ? ", then a link cut" : ""
-        lines.append("healed at the end: \(names(of: healthyNodes))\(transfer)\(cut)")
-        if let machineFault { lines.append("then: \(machineFault)") }
+        if !lazy.isEmpty { lines.append("nodes that rarely write checkpoints: \(names(of: lazy))") }
+        let transfer: String = endsWithTransfer ? ", followed by a leadership transfer" : ""
+        let cut: String = endsWithLinkCut ? ", followed by cutting one link" : ""
+        lines.append("nodes whose faults are cleared at the end: \(names(of: healthyNodes))\(transfer)\(cut)")
+        if let machineFault { lines.append("machine fault after recovery: \(machineFault)") }
         if !members.isEmpty { lines.append("membership changes: \(members.count)") }
         lines += members.map { "  \($0)" }
         lines.append("faults: \(faults.count)")
@@ -142,17 +144,18 @@ public struct NetworkPlan: Sendable, CustomStringConvertible {
 
     /// A one-line description.
     public var description: String {
-        "delay \(minDelay.microseconds)+\(meanExtraDelay.microseconds) us, heavy tail \(heavyTail), loss "
-            + "\(loss), duplicates \(duplicates), breaks \(breaks), corruption \(corruption), fetch "
-            + "failures \(fetchFailures) per million\(reorders ? ", reorders" : "")"
+        "delay \(minDelay.microseconds) us plus a mean of \(meanExtraDelay.microseconds) us; rates per "
+            + "million: very slow messages \(heavyTail), losses \(loss), duplicates \(duplicates), broken "
+            + "connections \(breaks), corruption \(corruption), snapshot fetch failures "
+            + "\(fetchFailures)\(reorders ? "; messages may be reordered" : "")"
     }
 }
 
 /// The characteristics of a node's machine.
 public struct MachinePlan: Sendable {
-    /// The fixed cost of an event loop turn.
+    /// The fixed cost of one event loop iteration.
     public internal(set) var turn = Instant.TimeAmount.microseconds(15)
-    /// The cost of each event in a turn.
+    /// The cost of each event that an event loop iteration handles.
     public internal(set) var event = Instant.TimeAmount.microseconds(4)
     /// The latency of a sync.
     public internal(set) var sync = Instant.TimeAmount.microseconds(400)

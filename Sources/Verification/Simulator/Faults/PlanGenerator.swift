@@ -39,8 +39,8 @@ struct PlanGenerator {
             kind: swarm.pick(MachineFault.Kind.allCases), affectsLeader: swarm.happens(750_000))
         // The timing guarantees only hold with the production limits.
         plan.families.removeAll { $0 == .smallLimits || $0 == .snapshotPressure }
-        // One exception: shorten the pause between automatic transfers, so that one during the earlier faults
-        // does not block the next.
+        // Shorten the cooldown between automatic leadership transfers, so that a transfer during the earlier
+        // faults does not block the next one. This is the only limit that differs from production.
         plan.knobs.raft.saturationCooldown = .seconds(2)
     }
 

@@ -32,8 +32,13 @@ public struct PlannedMembershipChange: Sendable, CustomStringConvertible {
                 "a new node joins\(asLearner ? " as a learner" : "")"
                     + (replaces.map { ", replacing member \($0)" } ?? "")
             case .leave(let member): "member \(member) leaves"
-            case .voters(let mask): "members \(String(mask, radix: 2)) become voters, the others learners"
-            case .stay(let mask): "members \(String(mask, radix: 2)) stay, the others leave"
+            case .voters(let mask):
+                """
+                the members in bit mask \(String(mask, radix: 2)) become voters, and the others become \
+                learners
+                """
+            case .stay(let mask):
+                "the members in bit mask \(String(mask, radix: 2)) stay, and the others leave"
             case .foreignNode(let member): "another cluster responds at the address of member \(member)"
             }
         return "\(seconds(at.nanoseconds)) s: \(text)"
@@ -62,13 +67,14 @@ extension Plan {
         if random.coinFlip() { knobs.replica.joiningLag = UInt64(random.logUniform(1...64)) }
         for _ in 0..<random.number(in: 2...12) {
             var moment = random.duration(.zero, safety)
-            // Often just before a fault.
+            // Often schedule the membership change just before a fault.
             if !faults.isEmpty, random.coinFlip() {
                 let fault = faults[random.below(faults.count)].at
                 let before = random.duration(.zero, .milliseconds(300))
                 moment = max(.zero, Instant.TimeAmount(nanoseconds: fault.nanoseconds) - before)
             }
-            // The list begins with the leader and the nodes that are down.
+            // Favour low indexes: the member list is ordered with the leader first, then the nodes that are
+            // down.
             let member = random.coinFlip() ? random.below(2) : random.below(8)
             let kind: PlannedMembershipChange.Kind =
                 switch random.below(20) {

@@ -124,7 +124,7 @@ public enum FaultFamily: String, CaseIterable, Sendable {
     case littleMemory
     /// Machines get each other's disks.
     case swappedDisks
-    /// A member runs the first release.
+    /// A member runs Parley's first release.
     case oldRelease
 
     /// Whether only the `scarce` profile uses this family.

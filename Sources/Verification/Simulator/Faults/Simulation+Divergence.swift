@@ -7,17 +7,17 @@ import Replication
 import Store
 
 extension Plan {
-    /// Whether replicas compare their states. The messages change all later draws of the network, so three
-    /// quarters of the seeds run without.
+    /// Whether replicas compare hashes of their states. The extra messages change all later random draws of
+    /// the network, so only a quarter of the seeds enable the comparison.
     public var comparesStates: Bool { seed % 4 == 0 }
 
-    /// A short interval, so that many rounds overlap with faults.
+    /// The interval between state comparisons. It is short, so that many comparisons overlap with faults.
     var digestInterval: Instant.TimeAmount? { comparesStates ? .milliseconds(300) : nil }
 }
 
 extension Simulation {
-    /// How long a divergence may go undetected in a fault-free cluster: one round that waits for a lost
-    /// member, the interval, and another such round.
+    /// How long a divergence may go undetected in a fault-free cluster. This allows for two comparison rounds
+    /// that each wait for an unreachable member, plus the interval between them.
     private static var detectionLimit: Int64 { 15_000_000_000 }
 
     func perform(_ effect: ConsistencyEffect, _ node: SimulatedNode) {
@@ -40,9 +40,9 @@ extension Simulation {
         return true
     }
 
-    /// V9: if the other nodes are a majority, the diverged replica must go out of service and another node
-    /// must lead. Otherwise the mismatch must be reported. This ends the run, because the states differ
-    /// permanently.
+    /// Checks invariant V9. If the other nodes are a majority, the diverged replica must go out of service
+    /// and another node must lead. Otherwise the mismatch must be reported. This check ends the run, because
+    /// the states differ permanently.
     func checkDivergence(_ check: FinalCheck) {
         let victim = nodes[check.leader]
         let others = healthyNodes.filter { $0 != victim.index }
@@ -55,8 +55,14 @@ extension Simulation {
             isOver = isOutOfService || victim.core?.consistency.undecided != nil
         }
         if !isOver, time - check.at > Self.detectionLimit {
-            let outcome = isOutOfService ? "no other node became leader" : "that was not detected"
-            fail("V9", "the state of n\(victim.index + 1) diverged, and \(outcome): \(nodeStates)")
+            let outcome = isOutOfService ? "no other node became leader" : "the divergence was not detected"
+            fail(
+                "V9",
+                """
+                the state of n\(victim.index + 1) diverged from the other replicas, and \(outcome); node \
+                states: \(nodeStates)
+                """
+            )
         }
     }
 }

@@ -238,8 +238,8 @@ extension Simulation {
         flipBit(in: node.random.pick(Array(paths)), of: node)
     }
 
-    /// Flips a bit in a segment before its last synced write, which proves that everything before it was
-    /// durable.
+    /// Flips a bit in a segment before its last synced write. That write shows that all earlier data was
+    /// durable, so recovery cannot mistake the damage for a torn write.
     private func rotNewestSegment(of node: SimulatedNode) {
         // Skip the header, which has its own checksum, and the zeros that pad sectors.
         let header = 512

@@ -14,7 +14,7 @@ extension Simulation {
         }
         if plan.endsWithLinkCut, !progress.startedChecks.contains(.cut), beginLinkCut() { return true }
         guard plan.endsWithTransfer, !progress.startedChecks.contains(.transfer) else { return false }
-        // Nodes may still be waiting for responses that the last faults lost.
+        // Nodes may still be waiting for responses that were lost during the last faults.
         guard progress.startedChecks.contains(.quiesce) else {
             begin(FinalCheck(kind: .quiesce, leader: leader?.index ?? 0, at: time))
             return true
@@ -56,7 +56,13 @@ extension Simulation {
     private func checkTransfer(_ check: FinalCheck) {
         if leader?.index == check.leader { return progress.check = nil }
         if time - check.at > 2 * plan.knobs.raft.electionTimeout.upperBound.nanoseconds {
-            fail("V1", "n\(check.leader + 1) did not become leader after a transfer to it: \(nodeStates)")
+            fail(
+                "V1",
+                """
+                n\(check.leader + 1) did not become leader after a transfer of leadership to it; node \
+                states: \(nodeStates)
+                """
+            )
         }
     }
 

@@ -68,8 +68,8 @@ extension Simulation {
         queue.add(.checkProgress, at: time + Self.checkInterval)
     }
 
-    /// Decides whether a removed node keeps running. If so, it must learn of its removal and must not disrupt
-    /// the cluster.
+    /// Decides whether a removed node keeps running. A removed node that keeps running must learn of its
+    /// removal and must not disrupt the cluster.
     private func keepsRemovedNode(_ node: SimulatedNode) -> Bool {
         changesMembers && node.exists && !isMember(node) && node.random.coinFlip()
     }
@@ -165,7 +165,7 @@ extension Simulation {
         }
         // With membership changes, wait for a joining node to get its vote.
         if others.isEmpty, !changesMembers {
-            fail("engine", "more than a minority of the nodes is lost: \(nodeStates)")
+            fail("engine", "too many nodes are permanently lost to form a quorum; node states: \(nodeStates)")
         }
         return others.first { isVoter($0.index) } ?? others.first
     }
@@ -238,11 +238,20 @@ extension Simulation {
     /// Waits for pending operations after the clients have stopped, and then runs the probes and final
     /// checks.
     private func checkSettled(since settling: Int64) {
-        // A snapshot chunk lost before the faults ended takes 30 s to time out. A node's cleanup for a
-        // disconnected client can also occupy the only slot of a small limit for a minute.
+        // The limit allows for two delays. A snapshot chunk lost before the faults ended takes 30 s to time
+        // out. And when the limit on pending writes is small, a node's cleanup write for a disconnected
+        // client can occupy the only slot for a minute.
         let limit = settling + 65_000_000_000
         guard clients.allSatisfy({ $0.pendingOperation == nil }) else {
-            if time > limit { fail("V2", "operations have not completed: \(pendingOperations)") }
+            if time > limit {
+                fail(
+                    "V2",
+                    """
+                    client operations are still pending long after the clients stopped sending requests: \
+                    \(pendingOperations)
+                    """
+                )
+            }
             return
         }
         guard probe(until: limit) else { return }
@@ -297,7 +306,11 @@ extension Simulation {
                 return "n\(index + 1) is \(nodes[index].state)"
             }
             if node.replica.keyspace.appliedIndex != raft.lastIndex {
-                return "n\(index + 1) has applied \(node.replica.keyspace.appliedIndex) of \(raft.lastIndex)"
+                return
+                    """
+                    n\(index + 1) has applied entries up to index \(node.replica.keyspace.appliedIndex), but \
+                    the leader's last index is \(raft.lastIndex)
+                    """
             }
             if let reason = whyNotIdle(node, index) { return reason }
         }

@@ -12,13 +12,13 @@ import WAL
 struct JoiningNode {
     let name: String
     let role: DesiredRole
-    /// The member that it replaces.
+    /// The name of the member that the joining machine replaces.
     var replaces: String?
-    /// The node that receives its next request.
+    /// The node to which the joining machine sends its next request.
     var contact: Int
     /// Rejections are stored under their idempotency key, so each attempt uses a new key.
     var attempt = 1
-    /// Whether it has sent a request, and so may have been admitted.
+    /// Whether the machine has sent a join request, and so may have been admitted.
     var hasRequested = false
     var isRequestPending = false
 }
@@ -118,7 +118,12 @@ extension Simulation {
         let index = Int(member.id.rawValue) - 1
         guard nodes.indices.contains(index) else {
             return fail(
-                "engine", "\(joiner.name) has id \(member.id), but there are only \(nodes.count) machines")
+                "engine",
+                """
+                joining node \(joiner.name) was assigned id \(member.id), but the simulation has only \
+                \(nodes.count) machines
+                """
+            )
         }
         let node = nodes[index]
         guard node.incarnation == 0 else { return }
@@ -131,8 +136,8 @@ extension Simulation {
 
     // MARK: Fetching the cluster's state
 
-    /// Returns whether the process can start from its data directory. That of a joining node is empty until
-    /// it has fetched a backup.
+    /// Returns whether the process can start from its data directory. A joining node's directory is empty
+    /// until the node has fetched a backup.
     func hasState(_ node: SimulatedNode) throws(RestoreError) -> Bool {
         guard node.joinsLater else { return true }
         if let backup = node.backup {

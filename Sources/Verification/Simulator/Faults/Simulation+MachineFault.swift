@@ -18,7 +18,8 @@ public struct MachineFault: Sendable, Equatable, CustomStringConvertible {
         case hangingDisk
         /// The machine's bandwidth is below the write rate.
         case thinLine
-        /// The machine is out of memory. As leader it must reject only the writes that need more.
+        /// The machine is out of memory. If it is the leader, it must reject only the writes that need more
+        /// memory.
         case noMemory
     }
 
@@ -28,7 +29,7 @@ public struct MachineFault: Sendable, Equatable, CustomStringConvertible {
     public var affectsLeader: Bool
 
     /// A short description.
-    public var description: String { "\(kind) for \(affectsLeader ? "the leader" : "a follower")" }
+    public var description: String { "fault \(kind) on \(affectsLeader ? "the leader" : "a follower")" }
 }
 
 /// A machine fault in progress.
@@ -95,8 +96,8 @@ extension Simulation {
             guard isOver || time - writer.servedAt <= Self.maxServiceGap else {
                 return fail(
                     "V8",
-                    "\(active.fault), n\(active.victim + 1): a client of n\(writer.node + 1) was not "
-                        + "served for two seconds: \(nodeStates)")
+                    "a client of n\(writer.node + 1) was not served for two seconds while "
+                        + "n\(active.victim + 1) was faulty (\(active.fault)); node states: \(nodeStates)")
             }
             if !isOver, writer.operation == nil, time - writer.sentAt >= Self.writePause {
                 write(&writer, index, in: active.fault.kind)

@@ -84,8 +84,9 @@ extension Simulation {
         if isSafe(change, after: committedMembers) { submit(change, at: node) }
     }
 
-    /// Returns whether a majority of the new voters is up, as production nodes require, and fewer than half
-    /// of them may lose acknowledged data.
+    /// Returns whether a membership change is safe to request. A majority of the new voters must be up, as
+    /// production nodes require, and fewer than half of the new voters may be at risk of losing acknowledged
+    /// data.
     func isSafe(_ change: ChangeMembers, after committedMembers: ClusterMembers) -> Bool {
         var list = committedMembers
         guard (try? change.change(&list)) != nil else { return false }
@@ -103,8 +104,8 @@ extension Simulation {
             arrives: .milliseconds(1), clientTimeout: .seconds(5))
     }
 
-    /// Returns the node that clients reach at this index: another one if the machine has not joined yet or is
-    /// gone.
+    /// Returns the node that a client reaches when it addresses this index. If that machine has not joined
+    /// yet or is gone, returns another node.
     func address(of index: Int) -> Int {
         let index = index % nodes.count
         guard changesMembers, !nodes[index].exists else { return index }

@@ -1,4 +1,5 @@
-// A small workload that obtains every kind of number.
+// A small workload that obtains every kind of number that the cluster issues, such as revisions, fencing
+// tokens and lease ids.
 
 import Consensus
 import NodeCore
@@ -80,7 +81,13 @@ extension LifecycleSimulation {
             guard process.node.replica.keyspace.revision < minRevision else { return }
             fail(
                 Violation(
-                    invariant: "H4", details: "a read at \(process.summary) misses revision \(minRevision)"))
+                    invariant: "H4",
+                    details:
+                        """
+                        a read on \(process.summary) did not see revision \(minRevision), which had already \
+                        been acknowledged
+                        """
+                ))
         case .readRejected(let token, _):
             if process.reads.removeValue(forKey: token) != nil { statistics.rejected += 1 }
         case .transition(let transition) where transition.to == .leader:

@@ -90,7 +90,9 @@ extension LifecycleSimulation {
     private func decode(_ bytes: [UInt8]) -> Envelope? {
         statistics.bytes += bytes.count
         let envelope = try? Envelope(decoding: bytes)
-        if envelope == nil { fail(Violation(invariant: "wire", details: "a batch can't be decoded")) }
+        if envelope == nil {
+            fail(Violation(invariant: "wire", details: "a batch of peer messages can't be decoded"))
+        }
         return envelope
     }
 
@@ -133,7 +135,14 @@ extension LifecycleSimulation {
         func receive(_ reply: PeerStateReply?) {
             let event = sender.voteEligibility.handle(
                 reply, to: number, from: peer, &sender.node, at: now, wall: wall(sender.machine))
-            if let event { trace("\(sender.summary) \(event) after asking member \(peer)") }
+            if let event {
+                trace(
+                    """
+                    \(sender.summary) asked member \(peer) about its own earlier state, with the result: \
+                    \(event)
+                    """
+                )
+            }
             turn(sender)
         }
         let stamp = sender.stamp

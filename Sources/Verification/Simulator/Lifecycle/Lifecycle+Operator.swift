@@ -12,7 +12,8 @@ extension LifecycleSimulation {
         after(random.logUniform(.milliseconds(300), .seconds(4))) { self.operate(steps: steps - 1) }
         if backups.isEmpty || random.happens(300_000) { takeBackup() }
         if random.happens(300_000) { injectFault() }
-        // A directory without an identity looks like one from an older release, which every history accepts.
+        // A data directory without a history id looks like one from an older release, and any cluster accepts
+        // such a directory.
         guard !machines.contains(where: \.directory.isAnonymous) else { return }
         let machine = random.pick(machines.filter(\.isInUse))
         switch random.below(16) {
@@ -70,7 +71,7 @@ extension LifecycleSimulation {
         start(new, after: drawDowntime())
     }
 
-    /// Wipes the disks of all founders while the nodes that joined later are down.
+    /// Wipes the disks of all founders (the initial members) while the nodes that joined later are down.
     private func bootstrapAgain() {
         let survivors = machines.dropFirst(founders.count).filter { $0.directory.owner != nil }
         if !survivors.isEmpty {
@@ -87,8 +88,8 @@ extension LifecycleSimulation {
     }
 
     private func putBackOldDirectory(_ machine: LifecycleMachine) {
-        // A directory without an identity may have voted or acknowledged entries in the history that would be
-        // restored.
+        // A node whose data directory has no history id yet may have voted or acknowledged entries in the
+        // history of the old directory.
         guard let current = machine.directory.stamp.id,
             let old = machine.oldDirectories.last(where: { $0.stamp.id != current })
         else { return }
@@ -129,9 +130,9 @@ extension LifecycleSimulation {
         interruptedRestore = random.happens(300_000) ? chosen : nil
     }
 
-    /// Called when a node has written the identity of a restored history. In some runs the node crashes
-    /// before it knows that the identity is committed, and the operator may repeat the restore on the other
-    /// founders.
+    /// Called when a node has written the entry with the id of a restored history. In some runs the node
+    /// crashes before it knows that the entry is committed, and the operator may repeat the restore on the
+    /// other initial members.
     func interruptRestore(at process: NodeProcess) {
         guard !isHealed, let backup = interruptedRestore else { return }
         interruptedRestore = nil
@@ -173,7 +174,9 @@ extension LifecycleSimulation {
         var keyspace = backups[backup].keyspace
         keyspace.beginNewHistory()
         ledger.recordRestore(of: backups[backup].keyspace.history, as: keyspace.history)
-        trace("\(machine.name) is restored from backup \(backup) as \(keyspace.history)")
+        trace(
+            "\(machine.name) is restored from backup \(backup) and begins cluster history \(keyspace.history)"
+        )
         writeState(
             machine, as: founderIDs[machine.index], with: keyspace, Configuration(voters: founderIDs),
             hasVote: true)

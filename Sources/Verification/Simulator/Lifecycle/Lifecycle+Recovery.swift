@@ -11,7 +11,7 @@ extension LifecycleSimulation {
     func heal() {
         trace("the network heals")
         (isHealed, network.partition, network.lossPerMillion) = (true, 0, 0)
-        // A bootstrap gets its identity only while all founders run.
+        // A newly bootstrapped cluster gets its history id only while all initial members are running.
         let needsFounders = machines.contains(where: \.directory.isAnonymous)
         for machine in machines where machine.isInUse || (needsFounders && machine.index < founders.count) {
             start(machine)
@@ -37,7 +37,7 @@ extension LifecycleSimulation {
     /// Whether the node has the newest log of its history, and a quorum of its voters can vote for it.
     private func hasHealthyMajority(_ process: NodeProcess) -> Bool {
         let (raft, stamp) = (process.node.replica.raft, process.stamp)
-        // A newly restored node does not vote for one that may be left over from an earlier restore.
+        // A newly restored node does not vote for a candidate that may be left over from an earlier restore.
         func isJustRestored(_ other: NodeProcess) -> Bool {
             other.stamp.isPendingRestore
                 && other.node.replica.raft.lastIndex == other.node.replica.keyspace.appliedIndex
@@ -61,12 +61,15 @@ extension LifecycleSimulation {
         processes.filter { $0.isLeader && $0.node.replica.raft.isReady && $0.stamp.id != nil }
     }
 
-    /// H5: a healthy majority has a leader and serves. H6: a member with another history does not.
+    /// Checks two invariants. H5: a healthy majority has a leader and serves requests. H6: a member whose
+    /// data comes from a different bootstrap or restore does not serve requests.
     private func serviceViolation() -> Violation? {
         let leaders = leaders
         for process in processes
         where hasHealthyMajority(process) && !leaders.contains(where: { $0.stamp == process.stamp }) {
-            return Violation(invariant: "H5", details: "the majority of \(process.summary) has no leader")
+            return Violation(
+                invariant: "H5",
+                details: "\(process.summary) belongs to a healthy majority, but that majority has no leader")
         }
         for leader in leaders {
             for id in leader.node.replica.raft.configuration.members {
@@ -75,7 +78,12 @@ extension LifecycleSimulation {
                     guard other.node.outOfService != nil else { continue }
                     return Violation(
                         invariant: "H5",
-                        details: "\(other.summary) is out of service although it has its leader's history")
+                        details:
+                            """
+                            \(other.summary) is out of service although its data belongs to the same cluster \
+                            history as its leader's
+                            """
+                    )
                 }
                 let isForeign =
                     other.stamp.id != nil
@@ -86,13 +94,19 @@ extension LifecycleSimulation {
                 }
                 return Violation(
                     invariant: "H6",
-                    details: "\(other.summary) serves a different history than \(leader.summary)")
+                    details:
+                        """
+                        \(other.summary) is still serving, although its data comes from a different \
+                        bootstrap or restore than that of the leader \(leader.summary)
+                        """
+                )
             }
         }
         return nil
     }
 
-    /// Keeps one history that has a quorum, or else begins a new one.
+    /// Simulates the operator's repair: keeps one cluster history that has a quorum, or begins a new history
+    /// if none has.
     private func repair() {
         let candidates = leaders.filter(hasHealthyMajority)
         if !candidates.isEmpty {

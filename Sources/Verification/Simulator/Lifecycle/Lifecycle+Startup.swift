@@ -8,7 +8,8 @@ import Store
 import WAL
 
 extension LifecycleSimulation {
-    /// The same in every history of a run, so that only the history stamp separates them.
+    /// The cluster id. It is the same for every bootstrap and restore in a run, so that only the history
+    /// stamp tells them apart.
     static let cluster = ClusterID(0x11fe)
 
     var founderIDs: [NodeID] { founders.map { NodeID(UInt64($0.index + 1)) } }
@@ -29,7 +30,8 @@ extension LifecycleSimulation {
         }
     }
 
-    /// A node with an empty directory looks for a running cluster. `admitted` is its id if it has joined.
+    /// Makes a node with an empty directory look for a running cluster. `admitted` is the node's id if it has
+    /// already joined.
     private func discover(_ machine: LifecycleMachine, admitted: NodeID?) {
         let reachable = processes.filter {
             network.connects(machine, $0.machine) && $0.isServing
@@ -47,8 +49,8 @@ extension LifecycleSimulation {
         guard machine.replaces == nil, let member = keyspace.memberList.member(named: machine.name) else {
             return requestAdmission(of: machine, at: source)
         }
-        // A founder that keeps its original id needs no checkpoint, because its peers let it detect the lost
-        // disk.
+        // An initial member that keeps its original id can start without a checkpoint, because it detects the
+        // lost disk by asking its peers.
         if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
         let isNew = member.id == admitted
         record(isNew ? .join : .rejoinFromCheckpoint, machine)
@@ -67,7 +69,7 @@ extension LifecycleSimulation {
             let member = outcome?.output(ClusterMembers.self)?.member(named: machine.name)
             if member != nil, machine.replaces != nil { self.record(.replacement, machine) }
             machine.replaces = nil
-            // The id is new only in the history that has issued it.
+            // The member id is known to be unused only in the cluster history that issued it.
             let isOneHistory = self.processes.allSatisfy { $0.stamp == history }
             self.retryStart(machine, after: .milliseconds(100), admitted: isOneHistory ? member?.id : nil)
         }
@@ -85,7 +87,10 @@ extension LifecycleSimulation {
                 at: LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm), members: members,
                 diskNumber: random.next(), salt: 1, hasVote: hasVote, on: directory.disk)
         } catch {
-            return fail(Violation(invariant: "V6", details: "\(machine.name) can't store a state: \(error)"))
+            return fail(
+                Violation(
+                    invariant: "V6",
+                    details: "\(machine.name) can't write its initial state to the data directory: \(error)"))
         }
         (directory.owner, directory.stamp, directory.hasDurableEntries) = (id, keyspace.history, true)
         directory.hasDurableIdentity = keyspace.history != HistoryStamp()

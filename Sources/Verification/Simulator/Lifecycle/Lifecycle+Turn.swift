@@ -53,7 +53,8 @@ extension LifecycleSimulation {
         if event == .rejoined { record(.voteRegained, process.machine) }
     }
 
-    /// Makes a leader raise the format level once all members are up, and then record the founders.
+    /// Makes a leader raise the data format level once all members are up, and then record the initial
+    /// members in the member list.
     private func proposeSetup(_ process: NodeProcess) {
         let operation: Store.Operation
         if process.node.replica.keyspace.agreedLevel < .newest {
@@ -105,7 +106,8 @@ extension LifecycleSimulation {
             _ = try process.log.manager.write(commands, at: now, into: &reports)
             _ = try process.log.manager.finish(at: now, into: &reports)
         } catch {
-            return fail(Violation(invariant: "V6", details: "\(process.summary) can't write: \(error)"))
+            return fail(
+                Violation(invariant: "V6", details: "\(process.summary) can't write to its disk: \(error)"))
         }
         for case .persist(let persist) in commands where !process.directory.hasDurableIdentity {
             if !persist.entries.isEmpty { process.directory.hasDurableEntries = true }
@@ -149,7 +151,12 @@ extension LifecycleSimulation {
             process.directory.commands[.init(index: entry.index, term: entry.term)] =
                 entry.kind == .command ? command : nil
             guard process.stamp.id == nil, let id = entry.proposedIdentity else { continue }
-            trace("\(process.machine.name) appends identity \(id) at \(entry.index) in term \(entry.term)")
+            trace(
+                """
+                \(process.machine.name) appends the entry with history id \(id) at index \(entry.index) in \
+                term \(entry.term)
+                """
+            )
             ledger.recordProposal(of: id, in: process.stamp)
         }
     }
@@ -169,7 +176,7 @@ extension LifecycleSimulation {
                 of: process.machine.name))
         if directory.stamp.id == nil, stamp != directory.stamp {
             directory.stamp = stamp
-            trace("\(process.summary) has its identity")
+            trace("\(process.summary) now has a history id")
         }
         // Restoring an older copy of the same history would lose acknowledged data, which the other profiles
         // test.

@@ -10,17 +10,17 @@ final class LifecycleMachine {
     let index: Int
     let name: String
     let url: String
-    /// How far its wall clock is from the others', in milliseconds.
+    /// How far this machine's wall clock is from those of the other machines, in milliseconds.
     let skew: Int64
     var directory: SimulatedDataDirectory
     /// Directories that the operator has moved aside.
     var oldDirectories: [SimulatedDataDirectory] = []
     var process: NodeProcess?
-    /// Whether the operator has ever started it and not retired it since.
+    /// Whether the operator has started this machine and has not retired it since.
     var isInUse = false
     /// Incremented on each start and stop, to cancel an earlier pending start.
     var generation = 0
-    /// The member that it is to replace when it joins.
+    /// The name of the member that this machine replaces when it joins.
     var replaces: String?
 
     init(index: Int, random: inout SeededRandom) {
@@ -32,18 +32,18 @@ final class LifecycleMachine {
     }
 }
 
-/// A data directory, and the ghost state that moves with it.
+/// A data directory, and the checker's records about it, which move with the directory.
 final class SimulatedDataDirectory {
     static let path = "/data/n"
 
     let disk: SimulatedDisk
-    /// The member that it belongs to; nil while it is empty.
+    /// The member that the directory belongs to; nil while the directory is empty.
     var owner: NodeID?
     /// The out-of-service reason that persists across restarts.
     var marker: OutOfService?
-    /// The most complete stamp that its state has had.
+    /// The most complete history stamp that the state in this directory has had.
     var stamp = HistoryStamp()
-    /// A hash of each command that was appended to its log.
+    /// A hash of each command that was appended to the log in this directory.
     var commands: [EntryKey: UInt64] = [:]
     var hasDurableEntries = false
     var hasDurableIdentity = false
@@ -55,7 +55,8 @@ final class SimulatedDataDirectory {
 
     init(seed: UInt64) { disk = SimulatedDisk(seed: seed, directories: ["/data"]) }
 
-    /// Whether it holds the first entries of a bootstrap, but no identity that shows which bootstrap.
+    /// Whether the directory holds the first entries of a newly bootstrapped cluster, but no history id that
+    /// identifies the bootstrap.
     var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
 }
 
@@ -77,12 +78,12 @@ final class NodeProcess {
     private let lock: DirectoryHolder
 
     var isAlive = true
-    /// Whether its state was corrupted on purpose.
+    /// Whether the node's state was corrupted on purpose.
     var isCorrupted = false
     var wakeAt = Instant.never
-    /// When it may next propose the format level or the member list.
+    /// The earliest time at which the node may next propose the format level or the member list.
     var proposesAt = Instant.zero
-    /// The machine of each peer that has contacted it.
+    /// The machine of each peer that has contacted this node.
     var peerMachines: [NodeID: Int] = [:]
     /// Peer requests that await their response.
     var pendingPeerRequests: [UInt64: (call: PeerCall, batch: UInt64)] = [:]
@@ -90,7 +91,7 @@ final class NodeProcess {
     var writes: [UInt64: (Outcome?) -> Void] = [:]
     /// For each read, the revision that was acknowledged before it began.
     var reads: [UInt64: Revision] = [:]
-    /// The applied index and the service state after its last turn.
+    /// The node's applied index and service state after its last event loop iteration.
     var checkedIndex = LogIndex.zero
     var outOfService: OutOfService?
 

@@ -1,9 +1,10 @@
 public import Primitives
 
 /// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks
-/// and restores, so that several histories exist at once under one cluster id.
+/// and restores. Each bootstrap or restore begins a separate log (a history), so several histories exist at
+/// once under one cluster id.
 ///
-/// ``Simulation`` can't do this, because its ghost state describes a single log.
+/// ``Simulation`` can't do this, because its checkers assume a single log.
 public final class LifecycleSimulation {
     /// The result of a run.
     public struct Result: Sendable {
@@ -11,9 +12,10 @@ public final class LifecycleSimulation {
         public let violation: Violation?
         /// When the run ended.
         public let at: Instant
-        /// Equal for two runs of one seed.
+        /// A checksum of the run. Two runs of the same seed have the same checksum.
         public let hash: TraceHash
-        /// Totals. The faults are the counts of each ``LifecycleSituation``.
+        /// The run's statistics. Their fault counts hold the number of times that each ``LifecycleSituation``
+        /// occurred.
         public let statistics: Statistics
     }
 
@@ -36,7 +38,8 @@ public final class LifecycleSimulation {
     let machines: [LifecycleMachine]
     /// The first one or three machines, whose start command bootstraps the cluster.
     let founders: [LifecycleMachine]
-    /// Small in some runs, so that followers need snapshots.
+    /// The log size in bytes that triggers a checkpoint. It is small in some runs, so that followers need
+    /// snapshots.
     let checkpointLogBytes: Int
 
     private var queue = EventQueue<() -> Void>()

@@ -23,7 +23,8 @@ struct SimulatedLink: Sendable {
     /// The time until which requests fail immediately, after a failure to connect.
     var backoffUntil: Int64 = 0
     private var backoff: Int64 = 0
-    /// The requests without a response, oldest first. Those that have completed since are skipped.
+    /// The requests that were sent on this link and await a response, oldest first. The list may still
+    /// contain completed requests, which are skipped.
     var pending: [SimulatedRequestID] = []
     /// Whether a check for timeouts is scheduled.
     var isSweepScheduled = false
@@ -75,7 +76,8 @@ struct SimulatedRequest {
     var isRejected = false
     /// Whether the response reports that the sender was removed from the cluster.
     var reportsRemoval = false
-    /// The receiver's incarnation that got each copy; 0 if the copy has not arrived.
+    /// For each copy of the request, the incarnation of the receiver's process that got it; 0 if the copy has
+    /// not arrived.
     var receivedBy = (first: 0, second: 0)
     /// Whether the receiver has responded to each copy.
     var hasResponded = (first: false, second: false)

@@ -217,7 +217,8 @@ extension Simulation {
         network.links[link].becomeReachable()
         if post.isRejected {
             if post.reportsRemoval { node.inbox.append(.removed(by: nodes[post.to].id)) }
-            // The peer rejected the whole batch, but another copy of it may have arrived earlier.
+            // The peer rejected the whole batch of messages, but a duplicate of the request may have arrived
+            // earlier.
             return deliver(
                 .event(.peerFailed(nodes[post.to].id, batch: post.batch, reached: true)), to: node)
         }

@@ -2,8 +2,8 @@
 struct ThrottledLink: Sendable {
     /// The payload size of one packet.
     private static let packetBytes = 1_400
-    /// The size of the queue in front of the link. The rest of a long message waits in its connection, so a
-    /// short message on another connection waits for at most this much.
+    /// The size of the link's send queue. The rest of a long message waits in its own connection, so a short
+    /// message on another connection waits behind at most this many bytes.
     private static let bufferBytes = 16 << 10
 
     /// Bytes per second.

@@ -2,7 +2,7 @@ public import Primitives
 
 /// The behaviour of one simulated client.
 public struct ClientPlan: Sendable, CustomStringConvertible {
-    /// The client's number in the original plan, which reductions do not change.
+    /// The client's number in the original plan. It stays the same when the minimizer removes other clients.
     public internal(set) var number = 0
     /// The node that the client uses; nil if it picks a random one each time.
     public internal(set) var home: Int?

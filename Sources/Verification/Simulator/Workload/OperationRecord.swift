@@ -14,7 +14,7 @@ public enum ClientAction: Sendable, Equatable {
 
     /// Whether the request can change the state.
     public var isWrite: Bool { if case .write = self { true } else { false } }
-    /// Whether the request compacts the history.
+    /// Whether the request compacts the store's revision history.
     var isCompaction: Bool { if case .write(.compact, _) = self { true } else { false } }
 }
 
@@ -43,7 +43,7 @@ public struct OperationRecord: Sendable {
     public let number: Int
     /// The number of the client.
     public let client: Int
-    /// The node it was sent to.
+    /// The node that the request was sent to.
     public let node: Int
     /// The request.
     public let action: ClientAction
@@ -61,8 +61,9 @@ public struct OperationRecord: Sendable {
     /// The node's response, while it is in flight to the client.
     var response: ClientOutcome?
     var idempotencyKey: IdempotencyKey?
-    /// The request id under which it was proposed.
+    /// The request id under which the operation was proposed.
     var requestID = RequestID.none
-    /// The request in the replicated state that the client waits for: its own, or the original of its retry.
+    /// The request, queued in the replicated state, whose outcome the client waits for. If the client sent a
+    /// retry, this is the original request.
     var awaitedRequest = RequestID.none
 }

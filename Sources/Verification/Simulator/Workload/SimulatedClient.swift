@@ -141,7 +141,7 @@ struct SimulatedClient: Sendable {
             switch random.below(7) {
             case 0: return .deleteRange(KeyRange.prefix(Array("k1".utf8)))
             case 1, 5, 6:
-                // Often compact nearly the whole history.
+                // Often compact nearly all revisions.
                 let kept = random.coinFlip() ? random.below(2) : random.below(20)
                 return .compact(Revision(latest.rawValue - min(latest.rawValue, UInt64(kept))))
             // Usually rejected, because the value is not a number.

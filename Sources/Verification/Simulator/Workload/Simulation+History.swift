@@ -7,7 +7,8 @@ import Store
 extension Simulation {
     /// The history of client operations so far.
     public var history: History {
-        // These clients are the only writers. Compaction changes nothing that they can observe.
+        // The simulated clients are the only writers. Compactions are left out, because they change nothing
+        // that the clients can observe.
         let clientOperations = operations.filter { !$0.action.isCompaction && !$0.isOutsideHistory }.map(
             \.recorded)
         return History(clientOperations + otherRevisions.recorded, isExclusive: otherRevisions.isComplete)
@@ -108,7 +109,7 @@ extension Store.Operation {
             .batch(puts.map { HistoryOperation.Put(key: $0.key, value: $0.value) }, createOnly: createOnly)
         case .transaction(let transaction): .transaction(transaction.recorded)
         case .compact, .leasedPut, .coordinate, .fenced, .typed:
-            preconditionFailure("cannot be recorded in a history: \(self)")
+            preconditionFailure("this operation cannot be recorded for the linearizability check: \(self)")
         }
     }
 }
@@ -131,7 +132,8 @@ extension Outcome {
             let hasWritten = results.contains { $0 != .exists }
             return .ok(.batch(recordedResults), at: hasWritten ? nil : revision)
         case .replayed(let outcome, _): return outcome.recorded
-        case .coordinated: preconditionFailure("cannot be recorded in a history: \(self)")
+        case .coordinated:
+            preconditionFailure("this outcome cannot be recorded for the linearizability check: \(self)")
         case .transaction(let outcome, let revision):
             let response = outcome.recorded(upTo: nil)
             return outcome.results.contains(where: \.hasChanged)

@@ -4,9 +4,9 @@ import Store
 /// A client's last known state of a key.
 struct KnownKey: Sendable {
     var key: [UInt8]
-    /// The revision of its last write; nil if it did not exist.
+    /// The revision of the key's last write; nil if the key did not exist.
     var revision: Revision?
-    /// Its value, if the client has seen it.
+    /// The key's value, if the client has seen it.
     var value: [UInt8]?
 }
 

@@ -44,7 +44,9 @@ extension Transaction.Condition {
             .number(key, .version, comparison.recorded, number)
         case .count(let range, let comparison, let number):
             .count(range.recorded, comparison.recorded, number)
-        case .lease, .leaseExists, .held: preconditionFailure("cannot be recorded in a history: \(self)")
+        case .lease, .leaseExists, .held:
+            preconditionFailure(
+                "this transaction condition cannot be recorded for the linearizability check: \(self)")
         }
     }
 }
@@ -60,7 +62,8 @@ extension Transaction.Step {
         case .list(let range, let limit): .list(range.recorded, limit: limit)
         case .transaction(let nested): .transaction(nested.recorded)
         case .enqueue, .acknowledge, .leasedPut:
-            preconditionFailure("cannot be recorded in a history: \(self)")
+            preconditionFailure(
+                "this transaction step cannot be recorded for the linearizability check: \(self)")
         }
     }
 }
@@ -79,7 +82,8 @@ extension TransactionRejection {
         case .step(let index, .notAnInteger): .step(at: index, .notAnInteger)
         case .step(let index, .overflow): .step(at: index, .overflow)
         case .step(_, .queue), .step(_, .full), .step(_, .leaseNotFound):
-            preconditionFailure("cannot be recorded in a history: \(self)")
+            preconditionFailure(
+                "this transaction rejection cannot be recorded for the linearizability check: \(self)")
         case .overlap, .readLimitExceeded: nil
         }
     }

@@ -7,7 +7,8 @@ import Store
 struct GroupMembership: Sendable {
     /// The last generation received; nil if the client believes that it is not a member.
     var generation: UInt64?
-    /// The number of member names used so far. A name with a leave request possibly in flight is not reused.
+    /// The number of member names used so far. A name is not reused while a leave request for it may still be
+    /// in flight.
     var nameCount = 1
 }
 

@@ -13,8 +13,8 @@ extension CoordinationClient {
         guard let minutes = Self.schedules[name], let times = try? Cron("*/\(minutes) * * * *"),
             !random.happens(100_000)
         else { return DeleteSchedule(name) }
-        // Only workers that accept any kind claim this one, so the task may still be pending when the next is
-        // due.
+        // Only workers that accept any kind of task can claim this task, so it may still be pending when the
+        // schedule next fires.
         var task = NewTask(kind: "scheduled", payload: Array(name.utf8))
         task.timeout = span()
         return PutSchedule(name, SchedulePlan(times, task, skipsOverlap: random.coinFlip()))

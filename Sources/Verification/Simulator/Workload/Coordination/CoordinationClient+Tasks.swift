@@ -7,13 +7,14 @@ import Store
 struct WorkState: Sendable {
     /// The tasks that the client knows of.
     var tasks: [TaskID] = []
-    /// The client's claims, including old ones, which it also uses.
+    /// The client's task claims. Old claims are kept, because the client deliberately uses them too.
     var claims: [(task: TaskID, token: UInt64)] = []
     /// The messages that the client has seen in an inbox.
     var seen: (inbox: String, numbers: [UInt64])?
     /// A job that the client believes to be running.
     var job: JobID?
-    /// The job parts that the client has claimed, including old ones, which it also uses.
+    /// The job parts that the client has claimed. Old claims are kept, because the client deliberately uses
+    /// them too.
     var parts: [PartClaimRecord] = []
     var membership = GroupMembership()
 }

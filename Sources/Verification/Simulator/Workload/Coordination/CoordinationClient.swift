@@ -28,8 +28,8 @@ struct CoordinationClient: Sendable {
         case take
     }
 
-    /// The first byte of all keys that this client uses. No other key begins with it, so histories can
-    /// exclude them.
+    /// The first byte of all keys that this client uses. No other key begins with this byte, so the
+    /// linearizability check can exclude these keys.
     static let keyPrefix = UInt8(ascii: "x")
     /// The key of the shared counter.
     static let counter = [keyPrefix] + Array("n".utf8)
@@ -122,8 +122,9 @@ struct CoordinationClient: Sendable {
         }
     }
 
-    /// Decides whether the client gives up on this write early, and if so returns a long node timeout and a
-    /// short client timeout. The client then cancels the write, which may reach the log much later.
+    /// Decides whether the client gives up on this write early. If so, returns a long timeout for the node
+    /// and a short timeout for the client. The client then cancels the write, although the write may still
+    /// reach the log much later.
     mutating func earlyTimeouts(with action: ClientAction) -> (
         timeout: Instant.TimeAmount, givesUp: Instant.TimeAmount
     )? {
@@ -398,7 +399,7 @@ struct CoordinationClient: Sendable {
 }
 
 extension OperationRecord {
-    /// Whether the operation is excluded from the recorded history.
+    /// Whether the operation is excluded from the operation history that is checked for linearizability.
     var isOutsideHistory: Bool {
         guard case .write(let operation, _) = action else { return false }
         switch operation {

@@ -5,8 +5,8 @@ enum CoordinationTopic: String, Sendable, CaseIterable {
     case leases, seats, queues, outcomes, fences, barriers, tasks, messages, groups, jobs
 }
 
-/// How much clients use leases, locks, queues and similar features. There are only a few of each, so that
-/// clients contend.
+/// How much clients use leases, locks, queues and similar features. A run has only a few leases, locks and
+/// queues, so that clients contend for them.
 public struct CoordinationPlan: Sendable, CustomStringConvertible {
     /// The number of writes per thousand that use these features.
     public internal(set) var writesPerThousand = 0
@@ -28,9 +28,9 @@ public struct CoordinationPlan: Sendable, CustomStringConvertible {
     public var description: String {
         writesPerThousand == 0
             ? "none"
-            : "\(writesPerThousand) per thousand writes, \(locks) locks, \(leases) leases, \(queues) "
-                + "queues, at most \(maxDuration.milliseconds) ms, \(cancelledPerThousand) per thousand "
-                + "cancelled early"
+            : "used by \(writesPerThousand) of every 1000 writes; \(locks) locks, \(leases) leases, "
+                + "\(queues) queues; durations of at most \(maxDuration.milliseconds) ms; "
+                + "\(cancelledPerThousand) of every 1000 writes cancelled early"
                 + (focus.map { ", mostly \($0)" } ?? "")
     }
 }

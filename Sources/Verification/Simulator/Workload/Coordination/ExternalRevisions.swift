@@ -1,5 +1,6 @@
-// The history checkers must know the origin of every revision. Some revisions come from lease expiry and
-// other operations that histories do not record, so those are collected from the nodes' change events.
+// The checkers of the client operation history must know which operation created every revision. Some
+// revisions come from lease expiry and other operations that are not recorded as client operations. Those
+// revisions are collected from the nodes' change events.
 
 import Linearizability
 import Primitives
@@ -9,7 +10,8 @@ import Store
 struct ExternalRevisions: Sendable {
     /// Each revision, with the time when the first node applied it.
     private(set) var found: [(revision: Revision, at: Int64)] = []
-    /// Whether all such revisions are known. A node may compact events in the same turn that creates them.
+    /// Whether all revisions created outside the recorded history are known. Some can be missed, because a
+    /// node may compact change events in the same event loop iteration that creates them.
     private(set) var isComplete = true
     private var known = Revision(1)
 

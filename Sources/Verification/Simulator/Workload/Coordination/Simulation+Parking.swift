@@ -31,13 +31,14 @@ extension Simulation {
         }
     }
 
-    /// Makes a client wait for a request in the replicated state: its own, or the original of its retry.
+    /// Makes a client wait for the outcome of a request that is queued in the replicated state. If the client
+    /// sent a retry, it waits for the original request.
     private func park(_ number: Int, under id: RequestID, _ node: SimulatedNode) {
         operations[number].awaitedRequest = id
         node.parked[id, default: []].append(UInt64(number))
     }
 
-    /// Completes the operations parked under a request whose wait has ended.
+    /// Completes the client operations that were waiting for the request `id`, now that it has an outcome.
     func settle(_ id: RequestID, _ outcome: Outcome, _ node: SimulatedNode) {
         guard !node.parked.isEmpty, let tokens = node.parked.removeValue(forKey: id) else { return }
         for token in tokens {
@@ -46,8 +47,8 @@ extension Simulation {
         }
     }
 
-    /// Rechecks the parked requests after a snapshot replaced the state, because this node missed the
-    /// outcomes in between.
+    /// Rechecks the waiting requests after a snapshot replaced the state, because this node missed the
+    /// outcomes of the entries that the snapshot covers.
     func recheckParkedRequests(_ node: SimulatedNode) {
         for (id, _) in node.parked.sorted(by: { $0.value[0] < $1.value[0] }) {
             switch node.core?.replica.keyspace.lockOutcome(of: id) {
@@ -72,8 +73,8 @@ extension Simulation {
         deliver(.clientDisconnected(operation: Int32(number)), to: node)
     }
 
-    /// Handles the disconnection of a parked client. Returns the event for the node, if any. A request with
-    /// an idempotency key keeps its position, because the client may retry.
+    /// Handles the disconnection of a waiting client. Returns the event for the node, if any. A request with
+    /// an idempotency key keeps its position in the wait queue, because the client may retry.
     func handle(
         disconnected number: Int, _ node: SimulatedNode, _ localTime: Instant, _ wall: WallTime
     ) -> NodeEvent? {
