@@ -160,6 +160,6 @@ extension ModelChecker.Bounds {
         #expect(bounds.problem?.contains("entries") == true)
         bounds.entries = 1
         bounds.crashes = 16
-        #expect(bounds.problem?.contains("counts") == true)
+        #expect(bounds.problem?.contains("limits on events and faults") == true)
     }
 }

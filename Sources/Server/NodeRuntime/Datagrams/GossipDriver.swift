@@ -126,7 +126,8 @@ extension MemberList {
                 """
                 the node did not refute the suspicion of failure in time; it is unreachable from \(names(by))
                 """
-        case .restarted(let from): return "the node restarted, as reported by \(name(of: from))"
+        case .restarted(let from):
+            return "the node started a new process, as reported by \(name(of: from))"
         case .selfRefuted(let state, let source):
             return "this node refutes the claim by \(name(of: source)) that it is \(state)"
         case .leaveRequested: return "the node is shutting down"

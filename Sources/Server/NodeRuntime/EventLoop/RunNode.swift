@@ -216,10 +216,9 @@ func peerHeaders(_ configuration: NodeConfiguration, _ memberList: MemberList, _
 /// Starts the threads, runs the node loop on the current one, and stops the threads.
 private func run(
     _ configuration: NodeConfiguration, _ memberList: MemberList, _ admission: ConnectionAdmission,
-    _ secrets: TLSCredentials?,
-    _ resources: consuming StartupResources, _ restored: consuming Restored<PosixDisk>,
-    _ discovery: Discovery,
-    seed: UInt64, _ report: @escaping @Sendable (NodeLogEvent) -> Void
+    _ secrets: TLSCredentials?, _ resources: consuming StartupResources,
+    _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
+    _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
     let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
     try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
@@ -230,11 +229,8 @@ private func run(
     let backups = try Mailbox<BackupCommand>(capacity: 256)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
-    let peers = try PeerTransport(
-        headers: peerHeaders(configuration, memberList, admission.keyring), files: files
-    ) {
-        mailbox.deliver(.peer($0))
-    }
+    let headers = peerHeaders(configuration, memberList, admission.keyring)
+    let peers = try PeerTransport(headers: headers, files: files) { mailbox.deliver(.peer($0)) }
     secrets?.updateMembers(memberList)
     let secretFiles = try SecretReloader(
         secrets, keyFile: configuration.clusterKeyFile,
@@ -246,8 +242,7 @@ private func run(
     let eligibility = VoteEligibility(
         localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
         newDisk: restored.newDisk, at: Clock.now())
-    let store = restored.checkpoints
-    let directory = restored.directory
+    let (store, directory) = (restored.checkpoints, restored.directory)
     let checkpointThread = try startThread(
         named: "checkpoint",
         owning: CheckpointLoop(
@@ -291,13 +286,9 @@ private func run(
         named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)
     ) { $0.run() }
     report(.listening(url: memberList.localMember.clientURL))
-    for note in admission.securityWarnings { report(.warning(note)) }
+    for warning in admission.securityWarnings { report(.warning(warning)) }
     var failure: StartError?
-    do throws(StartError) {
-        try loop.run()
-    } catch {
-        failure = error
-    }
+    do throws(StartError) { try loop.run() } catch { failure = error }
     search.stopSearch()
     secretFiles.stop()
     peers.stop()
