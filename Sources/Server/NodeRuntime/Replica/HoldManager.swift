@@ -142,8 +142,8 @@ final class HoldManager: LoopComponent {
     }
 
     private func write(_ line: [UInt8], to handle: RequestHandle) {
-        // If the connection has closed, the hold must stay until the close hook releases it.
-        guard !transport.write(handle, line), transport.isWaiting(handle) else { return }
+        // If the client has disconnected, the hold must stay until the close hook releases it.
+        guard !transport.write(handle, line), transport.isStreaming(handle) else { return }
         end(handle, .overloaded, "the client is not reading the stream")
     }
 
