@@ -55,6 +55,7 @@ for route in findings faults; do
 done
 end TERM 1
 mv "$WORK/n1" "$WORK/leftover"
+cp -a "$WORK/leftover" "$WORK/second-leftover"
 
 "$PARLEY_BIN" restore "$WORK/first.parley" --name n1 --data-dir "$WORK/n1" >/dev/null
 up 1
@@ -82,3 +83,18 @@ rm -rf "$WORK/n1"
 mv "$WORK/restored" "$WORK/n1"
 up 1
 check "with the restored directory the node serves again" within 30 serves 1
+
+end_all
+rm -rf "$WORK"/n[123]
+"$PARLEY_BIN" restore "$WORK/first.parley" --name n1 --data-dir "$WORK/n1" --cluster-name renamed >/dev/null
+up 1 --cluster-name renamed
+wait_ready
+up 2 --join "$(url 1)"
+up 3 --join "$(url 1)"
+check "two nodes join a cluster that was restored under another name" within 40 tolerates_one
+end TERM 1
+rm -rf "$WORK/n1"
+mv "$WORK/second-leftover" "$WORK/n1"
+up 1
+check "the node from before that restore stops serving, too" within 20 is_out 1
+check "and its doctor says why" within 15 finds 1 foreign_history

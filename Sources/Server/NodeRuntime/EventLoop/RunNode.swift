@@ -242,7 +242,8 @@ private func run(
     let eligibility = VoteEligibility(
         localID: memberList.localID, peers: memberList.peers.map(\.id), voterState: restored.voterState,
         newDisk: restored.newDisk, at: Clock.now())
-    let (store, directory) = (restored.checkpoints, restored.directory)
+    let store = restored.checkpoints
+    let directory = restored.directory
     let checkpointThread = try startThread(
         named: "checkpoint",
         owning: CheckpointLoop(

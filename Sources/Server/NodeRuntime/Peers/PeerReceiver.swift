@@ -67,7 +67,8 @@ final class PeerReceiver: EnvironmentAccess {
             return responder.rejectPeer(handle, isJSON ? .badJSON : .badRequest, error.description)
         }
         if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
-            guard !isJSON, envelope.cluster == memberList.cluster, envelope.to == memberList.localID,
+            guard !isJSON, envelope.cluster == memberList.cluster || mayReplaceThisCluster(envelope),
+                envelope.to == memberList.localID,
                 envelope.history == gate.keyring.restoredHistory(of: request),
                 core.node.rejectsHistory(of: envelope)
             else { return responder.rejectUnprovenPeer(on: handle) }
@@ -75,6 +76,9 @@ final class PeerReceiver: EnvironmentAccess {
         }
         discovery.recordCaller(request, of: envelope.cluster, on: handle)
         guard envelope.cluster == memberList.cluster else {
+            if mayReplaceThisCluster(envelope), core.node.rejectsHistory(of: envelope) {
+                return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
+            }
             let detail =
                 """
                 this node belongs to cluster \(memberList.cluster), but the message is for cluster \
@@ -136,6 +140,13 @@ final class PeerReceiver: EnvironmentAccess {
         }
         clocks.observeClock(of: envelope)
         core.step(.peerRequest(PeerRequestID(handle), envelope, wantsJSON: isJSON))
+    }
+
+    /// Whether a restored cluster lists this sole voter as a member. A restore may change the cluster's name,
+    /// and a sole voter is its own quorum, so it would otherwise keep serving beside its replacement.
+    private func mayReplaceThisCluster(_ envelope: Envelope) -> Bool {
+        envelope.history.origin != nil && envelope.to == memberList.localID
+            && core.node.replica.raft.configuration.voters == [memberList.localID]
     }
 
     /// The version is shown to clients, so it must be short and printable.
