@@ -10,7 +10,7 @@ public struct PhiDetector: Sendable {
     public enum Verdict: String, Sendable {
         /// There are too few samples.
         case unknown
-        /// Below ``PhiDetector/doubtful``.
+        /// The peer's silence is normal: phi is below the threshold ``PhiDetector/doubtful``.
         case expected
         /// Below ``PhiDetector/hopeless``.
         case doubtful

@@ -365,7 +365,7 @@ struct EntryRange: Sendable {
     private let first: LogIndex
     private let last: LogIndex
 
-    /// Nil for other messages, and for an append without entries.
+    /// Returns nil unless the message is an append with at least one entry.
     init?(_ message: PeerMessage) {
         guard case .consensus(let message) = message, case .append(let append) = message.body,
             let first = append.entries.first, let last = append.entries.last

@@ -273,7 +273,7 @@ public enum ResourceScope: Sendable, Hashable {
     case name([UInt8])
     /// All resources whose names are in this range.
     case all(KeyRange)
-    /// At least one resource. Inaccessible resources are filtered out of the result.
+    /// The caller needs the permission on at least one resource. The others are filtered out of the result.
     case some
 
     /// All resources of the kind.

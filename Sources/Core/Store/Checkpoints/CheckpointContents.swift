@@ -7,7 +7,7 @@ import Primitives
 struct CheckpointContents: Sendable {
     /// The format version.
     var version = CheckpointFormat.version
-    /// The value of `Coordination.lastNumber`.
+    /// The last number that was issued as a fencing token, id or receipt.
     var lastNumber: UInt64 = 0
     /// The revision in the header. No record may be newer.
     var revision: UInt64 = 0

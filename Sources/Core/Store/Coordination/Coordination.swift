@@ -310,7 +310,7 @@ extension RowKey {
 }
 
 extension Coordination {
-    /// Returns the key of a request's waiter or hold row, or nil if it has none.
+    /// Returns the key of the row that records what a request waits for or holds, or nil if there is none.
     public func row(of request: RequestID) -> RowKey? { bytes(RowKey(request)).map { RowKey(bytes: $0) } }
 
     /// Records the row in which a request waits or holds something. Remove the record together with that row.

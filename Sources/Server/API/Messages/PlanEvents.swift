@@ -58,7 +58,7 @@ public struct EventView: Sendable {
     /// The name of the node that published the event.
     public var origin: String
 
-    /// Creates a view.
+    /// Pairs an event with its stamp and the name of the node that published it.
     public init(event: Event, stamp: Stamp, origin: String) {
         self.event = event
         self.stamp = stamp

@@ -167,7 +167,7 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
         .init(prefix: ClusterView.path, bytes: 1 << 10),
         .init(prefix: "/peer/", bytes: 64 << 20),
         .init(prefix: "/kv/", bytes: 2 << 20),
-        // An import is in memory several times while it is parsed.
+        // Several copies of an import are in memory at once while it is parsed.
         .init(prefix: "/kv", bytes: min(64 << 20, memory.limit / 8)),
     ]
     return limits

@@ -17,7 +17,7 @@ struct RevisionGaps {
     private let last: (revision: UInt64, id: Int)?
     private let slots: RevisionSlots
     /// For each key, the revision ranges in which it was observed unchanged, sorted by start. Each `end` is
-    /// the running maximum.
+    /// raised to the largest end of the ranges up to it.
     private var unchanged: [[UInt8]: [(start: UInt64, end: UInt64)]] = [:]
 
     init(_ history: History, _ order: RevisionOrder) {

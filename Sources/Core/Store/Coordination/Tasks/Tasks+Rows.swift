@@ -77,8 +77,8 @@ extension Coordination {
         if taskCounts == TaskCounts() { remove(key) } else { set(key, taskCounts) }
     }
 
-    /// Stores one of a task's separate fields, or removes it if `bytes` is empty. The caller stores the
-    /// task's own row.
+    /// Stores a task field that has a row of its own, or removes it if `bytes` is empty. The caller stores
+    /// the task's main row.
     mutating func set(_ part: TaskParts, of task: inout TaskRecord, _ bytes: [UInt8]) {
         if !bytes.isEmpty {
             set(.part(part, of: task.id), bytes: bytes)
