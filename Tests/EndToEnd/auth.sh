@@ -25,6 +25,7 @@ end TERM 9
 
 # The first administrator.
 same "nobody can be let in alone before there is somebody" no_administrator "$(code -X PUT "$a/auth?enabled=true")"
+check "auth enable says to bootstrap first" grep -q "Run parley auth bootstrap" <<<"$("$PARLEY_BIN" auth enable --endpoints "$a" 2>&1)"
 root=$(json -X POST "$a/auth/bootstrap" | jq -r .token)
 check "the first administrator has a token" [ "${root#parley-}" != "$root" ]
 same "there is no second first one" already_exists "$(code -X POST "$b/auth/bootstrap")"

@@ -120,7 +120,11 @@ extension ProblemCode {
             example: "curl -X DELETE $P/auth/users/root"),
         entry(
             .noAdministrator, "no_administrator", 409, "No administrator",
-            cause: "There are no users yet, and the first one has to be an administrator.",
+            cause:
+                """
+                No administrator exists yet. Run parley auth bootstrap (POST /auth/bootstrap) first to \
+                create one.
+                """,
             remedy:
                 """
                 Create an administrator, and save the token that is returned: curl -X POST $P/auth/bootstrap
