@@ -52,6 +52,10 @@ import Testing
         #expect(ProblemCode(name: code.name) == code)
     }
 
+    @Test(arguments: ProblemCode.allCases) func `have a cause that ends with a period`(_ code: ProblemCode) {
+        #expect(Problem(code).detail.hasSuffix("."))
+    }
+
     @Test func `are all listed`() throws {
         let items = try #require(immediate(.get, "/problems")?.json["items"]?.elements)
         #expect(items.count == ProblemCode.allCases.count)

@@ -9,23 +9,37 @@ extension ProblemCode {
         entry(
             .notImplemented, "not_implemented", 501, "Not implemented",
             cause:
-                "This version recognises the method, parameter or header but does not support it. It "
-                + "is rejected because ignoring it would change the meaning of the request.",
+                """
+                The request uses a method, parameter or header that this version does not support yet. It is \
+                rejected because ignoring it would change the meaning of the request.
+                """,
             remedy: "Remove the unsupported method, parameter or header if the request does not need it.",
             example: "curl '$P/kv/a?as_of=1'"),
         entry(
             .noLeader, "no_leader", 503, "No leader", retry: .safe,
-            cause: "No leader was found in time. If the node lacks a quorum, its /readyz reports that.",
+            cause:
+                """
+                The node knew of no Raft leader before the request timed out: an election is in progress, or \
+                the node cannot reach a quorum. /readyz shows which.
+                """,
             remedy: "Try again after Retry-After. Reads with consistency=stale still work.",
             example: "curl $P/leader"),
         entry(
             .noQuorum, "no_quorum", 503, "No quorum", retry: .safe,
-            cause: "A majority of the members did not confirm the leader's leadership in time.",
+            cause: "The leader could not confirm in time that a majority of the voters still follows it.",
             remedy: "Try again, or read with consistency=stale.", example: "curl $P/kv/a"),
         entry(
             .tooStale, "too_stale", 503, "Too stale", retry: .safe,
-            cause: "This node's replica is older than max_lag, or did not reach min_revision in time.",
-            remedy: "Allow more lag or time, use another node, or add or=linearizable.",
+            cause:
+                """
+                This node's replica lags behind the leader by more than the request's max_lag, or did not \
+                reach the request's min_revision in time.
+                """,
+            remedy:
+                """
+                Raise max_lag or timeout, use another node, or add or=linearizable to fall back to a \
+                linearizable read.
+                """,
             example: "curl '$P/kv/a?consistency=stale&max_lag=1ms'"),
         entry(
             .shuttingDown, "shutting_down", 503, "Shutting down", retry: .safe,
@@ -33,7 +47,11 @@ extension ProblemCode {
             remedy: "Use another node.", example: "curl $P/readyz"),
         entry(
             .outOfService, "out_of_service", 503, "Out of service", retry: .safe,
-            cause: "The node's data differ from the cluster's, so it serves only diagnostics.",
+            cause:
+                """
+                The node's state has diverged from the majority's, or comes from a different bootstrap or \
+                restore, so the node serves only diagnostics.
+                """,
             remedy:
                 """
                 Use another node. The error's detail field and parley doctor explain how to repair this node.
@@ -41,7 +59,7 @@ extension ProblemCode {
             example: "(a replica that has diverged)"),
         entry(
             .overloaded, "overloaded", 503, "Overloaded", retry: .safe,
-            cause: "One of the node's bounded queues is full, so the request was not accepted.",
+            cause: "The node has too many pending requests, so it did not accept this one.",
             remedy: "Try again after Retry-After, with fewer concurrent requests.",
             example: "(more writes than the disk can sustain)"),
         entry(
@@ -52,7 +70,11 @@ extension ProblemCode {
                 + "requests that free space still work.", example: "curl -X PUT $P/kv/a -d 1"),
         entry(
             .forwardLoop, "forward_loop", 503, "Forward loop", retry: .safe,
-            cause: "A forwarded request reached a node that is not the leader either.",
+            cause:
+                """
+                A follower forwarded the request to a node that is not the leader any more. Requests are not \
+                forwarded twice.
+                """,
             remedy: "Try again; the leader is changing.", example: "(during an election)"),
         entry(
             .outcomeUnknown, "outcome_unknown", 504, "Outcome unknown", applied: .unknown,
@@ -70,9 +92,11 @@ extension ProblemCode {
         entry(
             .quotaExceeded, "quota_exceeded", 507, "Quota exceeded", retry: .safe,
             cause:
-                "The cluster has reached its limit of entries or bytes for leases, locks, queues and "
-                + "similar resources; or the keys under a prefix would exceed its quota, which prefix "
-                + "and max_bytes identify.",
+                """
+                The cluster has reached its limit on the number or size of leases, locks, queues or similar \
+                resources; or the write would exceed a key prefix's quota, given in the response fields \
+                prefix and max_bytes.
+                """,
             remedy:
                 "Revoke, release or delete unused resources, or let them expire. GET /auth/quotas "
                 + "lists the quotas.",

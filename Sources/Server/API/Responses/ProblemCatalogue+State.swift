@@ -10,33 +10,46 @@ extension ProblemCode {
         entry(
             .lockHeld, "lock_held", 409, "Lock held",
             cause:
-                "Another client holds the lock or is ahead in the queue; see holder and queue_position.",
+                """
+                Another client holds the lock or is ahead in its wait queue; see the response fields holder \
+                and queue_position.
+                """,
             remedy: "Wait for the lock with wait=30s, or try again after Retry-After.",
             example: "curl -X POST '$P/locks/deploy/acquire?owner=b'"),
         entry(
             .electionLost, "election_lost", 409, "Election lost",
-            cause: "The candidate was not elected within wait; elected names the current leader.",
+            cause:
+                """
+                The candidate was not elected within the time in the wait parameter. The response field \
+                elected names the election's leader.
+                """,
             remedy: "Campaign again with a longer wait, or follow the leader.",
             example: "curl -X POST '$P/elections/scheduler/campaign?candidate=b'"),
         entry(
             .noPermits, "no_permits", 409, "No permits",
             cause:
-                "Fewer permits are available than were requested, or other clients are ahead in the queue.",
+                """
+                The semaphore has fewer free permits than were requested, or other clients are ahead in its \
+                wait queue.
+                """,
             remedy: "Wait with wait=30s, or try again after Retry-After.",
             example: "curl -X POST $P/semaphores/gpu/acquire"),
         entry(
             .notHolder, "not_holder", 409, "Not the holder",
             cause:
-                "The token is not the holder's: the lease expired, the resource was released or "
-                + "forcibly freed, or the token belongs to another resource.",
+                """
+                The fencing token does not belong to the current holder of the lock or other resource: the \
+                lease expired, the resource was released or forcibly freed, or the token is for another \
+                resource.
+                """,
             remedy: "Stop the work that depends on the resource, and acquire the resource again.",
             example: "curl -X POST '$P/locks/deploy/renew?token=1'"),
         entry(
             .transferRefused, "transfer_refused", 409, "Transfer refused",
             cause:
                 """
-                The member cannot become the leader now: it is behind, it is not a voter, or another \
-                transfer is in progress.
+                Leadership cannot be transferred to that member now: its log is behind, it is not a voter, \
+                or another transfer is in progress.
                 """,
             remedy: "Check lag_entries in /members and try again, or choose another member.",
             example: "curl -X POST '$P/leader/transfer?to=n3'"),
@@ -56,7 +69,10 @@ extension ProblemCode {
         entry(
             .unsafeMembership, "unsafe_membership", 409, "Unsafe membership",
             cause:
-                "Too few of the remaining voters are reachable to form a quorum, so writes would stop.",
+                """
+                After this membership change, too few voters would be reachable to form a quorum, so writes \
+                would stop.
+                """,
             remedy: "Start the unreachable members, or add new ones first. If a majority is permanently "
                 + "lost, see parley recover.",
             example: "curl -X DELETE $P/members/n2"),
@@ -73,8 +89,11 @@ extension ProblemCode {
             example: "curl -X DELETE $P/tasks/t-12"),
         entry(
             .jobFinished, "job_finished", 409, "Job finished",
-            cause: "The job has reached its quorum of parts, failed or been cancelled, so its remaining "
-                + "parts are no longer needed.",
+            cause:
+                """
+                The job has already completed with the required number of parts, failed or been cancelled, \
+                so its remaining parts are no longer needed.
+                """,
             remedy: "Stop working on the job, and get its result from /jobs/{id}.",
             example: "curl -X POST '$P/jobs/j-12/parts/claim?worker=w1'"),
         entry(
@@ -84,15 +103,22 @@ extension ProblemCode {
             example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d 1"),
         entry(
             .barrierBroken, "barrier_broken", 409, "Barrier broken",
-            cause: "Not all parties of this generation will arrive: a party's lease ended, or the barrier "
-                + "was reset or deleted.",
+            cause:
+                """
+                The barrier's current round (generation) can no longer complete: a member's lease ended, or \
+                the barrier was reset or deleted.
+                """,
             remedy:
                 "Agree on how to recover, then have one party reset the barrier: POST /barriers/{name}/reset",
             example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&wait=60s' & "
                 + "curl -X POST $P/barriers/b/reset"),
         entry(
             .otherGeneration, "other_generation", 409, "Other generation",
-            cause: "The barrier or group member is at a different generation than the one in the request.",
+            cause:
+                """
+                The generation in the request is not the current one. A generation numbers the rounds of a \
+                barrier, or the partition assignments of a consumer group member.
+                """,
             remedy: "The response has the current generation. At a barrier, omit generation= to use the "
                 + "current one. A group member should read its assignment again before it calls sync.",
             example: "curl -X POST '$P/barriers/b/arrive?member=w1&parties=2&generation=9'"),
@@ -109,8 +135,11 @@ extension ProblemCode {
                 + "curl -X PUT -H 'Idempotency-Key: k1' $P/kv/a -d 1"),
         entry(
             .roleInUse, "role_in_use", 409, "Role in use",
-            cause: "The role is assigned to the user named in user, or it is the built-in role admin, "
-                + "which cannot be changed.",
+            cause:
+                """
+                The role is still assigned to a user, named in the response field user; or it is the \
+                built-in role admin, which cannot be changed.
+                """,
             remedy: "Remove the role from its users first.", example: "curl -X DELETE $P/auth/roles/admin"),
         entry(
             .lastAdministrator, "last_administrator", 409, "Last administrator",
@@ -133,23 +162,33 @@ extension ProblemCode {
         entry(
             .upgradeUnfinished, "upgrade_unfinished", 409, "Upgrade unfinished", retry: .safe,
             cause:
-                "A node runs a release that does not support this request, or has not been seen since "
-                + "startup.",
+                """
+                The request needs a newer data format level than the cluster uses. The level rises only when \
+                every member has reported that it supports the new one.
+                """,
             remedy:
                 """
                 level_waits_for in GET /cluster lists the nodes that block the upgrade. Upgrade or start \
-                them, then try again.
+                them, or raise their --max-level, then try again.
                 """,
             example: "curl -X POST $P/auth/bootstrap"),
         entry(
             .compacted, "compacted", 410, "Compacted",
-            cause: "The history before compact_revision was compacted.",
+            cause:
+                """
+                The requested revision has been compacted. The response field compact_revision shows where \
+                the history now begins.
+                """,
             remedy: "Read the current state and continue from its revision.",
             example: "curl '$P/kv/a?rev=1'"),
         entry(
             .stateForgotten, "state_forgotten", 410, "State forgotten",
-            cause: "A participant's home node keeps its newest 100 states, and none from before the node "
-                + "restarted or became its home.",
+            cause:
+                """
+                The participant's state at that time is no longer stored. The node that hosts a participant \
+                keeps only its 100 newest states, and none from before the node restarted or began to host \
+                it.
+                """,
             remedy: "Read all participants at or after the time in the response field since.",
             example: "curl '$P/participants/a/state?at=2026-01-01T00:00:00Z'"),
         entry(
@@ -167,16 +206,18 @@ extension ProblemCode {
             .txnFailed, "txn_failed", 412, "Transaction failed",
             cause:
                 """
-                A guard of the transaction does not hold, and there is no else branch; failed_guards lists \
-                the failures.
+                A comparison in the transaction's if list is false, and there is no else branch. The \
+                response field failed_guards lists the failed comparisons.
                 """,
-            remedy:
-                "Read the guarded keys again before retrying, or add an else branch.",
+            remedy: "Read the compared keys again before retrying, or add an else branch.",
             example: "curl $P/txn --json '{\"if\":[{\"key\":\"a\",\"revision\":1}],\"then\":[]}'"),
         entry(
             .fenceStale, "fence_stale", 412, "Fence stale",
             cause:
-                "The fencing token is no longer the holder's. A fenced write changed nothing.",
+                """
+                The fencing token no longer belongs to the current holder of the lock or other resource. If \
+                the request was a write, it was not applied.
+                """,
             remedy:
                 """
                 Stop, or acquire the resource again. Another holder may have changed the data in the \
@@ -212,18 +253,22 @@ extension ProblemCode {
             example: "curl -H 'Host: evil.example' $P/version"),
         entry(
             .idempotencyKeyReused, "idempotency_key_reused", 422, "Idempotency key reused",
-            cause: "The key was already used for a request with a different method, path, query or body.",
+            cause:
+                """
+                The Idempotency-Key was already used for a request with a different method, path, query or \
+                body.
+                """,
             remedy: "Use a new key for each request, and reuse a key only for retries.",
             example: "curl -X PUT -H 'Idempotency-Key: k' $P/kv/a -d 1; "
                 + "curl -X PUT -H 'Idempotency-Key: k' $P/kv/a -d 2"),
         entry(
             .invalid, "invalid", 422, "Invalid",
-            cause: "The request is well formed, but has invalid fields; errors lists them.",
+            cause: "The request is well formed, but some of its fields have invalid values.",
             remedy: "Correct the fields named in the response's errors list.",
             example: "curl -X POST '$P/kv/text?op=incr'"),
         entry(
             .circularDependency, "circular_dependency", 422, "Circular dependency",
-            cause: "The tasks' after dependencies form a cycle. No task was added.",
+            cause: "The dependencies in the tasks' after fields form a cycle. No task was added.",
             remedy: "Remove one of the dependencies between the tasks that the response field circle lists.",
             example: "curl $P/tasks --json "
                 + "'{\"tasks\":[{\"kind\":\"k\",\"name\":\"a\",\"after\":[\"a\"]}]}'"),
@@ -235,8 +280,11 @@ extension ProblemCode {
         ),
         entry(
             .unsuitedResult, "unsuited_result", 422, "Unsuited result",
-            cause: "The result has the wrong type for the job's combine function, such as a string for "
-                + "sum. The part stays claimed.",
+            cause:
+                """
+                A job part's result has the wrong type for the function that combines the results, such as a \
+                string for sum. The part stays claimed.
+                """,
             remedy: "Send a result of the type that the error's detail field names, with the same token.",
             example: "curl -X POST '$P/jobs/j-12/parts/0?token=13' -d '\"text\"'"),
         entry(
@@ -258,16 +306,21 @@ extension ProblemCode {
             example: "(20,001 watches)"),
         entry(
             .slowConsumer, "slow_consumer", 429, "Slow consumer", retry: .safe,
-            cause: "The stream was closed because its unread data exceeded the buffer limit.",
+            cause:
+                """
+                The client read a watch or other stream too slowly, so the node's buffer filled up and the \
+                node closed the stream.
+                """,
             remedy: "Resume the stream after the last revision received; nothing is lost.",
             example: "(a watch that is not read)"),
         entry(
             .tooManyWaiters, "too_many_waiters", 429, "Too many waiters", retry: .safe,
-            cause: "The resource has reached its limit of waiting requests.", remedy: "Try again later.",
+            cause: "The lock, election or semaphore has reached its limit of waiting requests.",
+            remedy: "Try again later.",
             example: "(10,001 candidates)"),
         entry(
             .tooManyFaults, "too_many_faults", 429, "Too many faults", retry: .safe,
-            cause: "256 faults are already active.",
+            cause: "The limit of 256 active injected faults has been reached.",
             remedy: "Remove some with DELETE /faults/{id}, or wait until they expire.",
             example: "(the 257th fault)"),
         entry(

@@ -56,7 +56,11 @@ extension ProblemCode {
             example: "curl '$P/kv/a?rev=999999999'"),
         entry(
             .clockAhead, "clock_ahead", 400, "Clock ahead",
-            cause: "The timestamp is further ahead of this node's clock than max_clock_skew_ms allows.",
+            cause:
+                """
+                The hybrid logical clock timestamp in the request is ahead of this node's clock by more than \
+                max_clock_skew_ms.
+                """,
             remedy:
                 """
                 Check the clocks of both machines. GET /clock/now reports whether this node's clock is \
@@ -77,7 +81,7 @@ extension ProblemCode {
             example: "curl -u reader $P/kv/a -X PUT -d 1"),
         entry(
             .originDenied, "origin_denied", 403, "Origin denied",
-            cause: "A web page from another site sent a state-changing request.",
+            cause: "A browser sent a state-changing request from a web page whose origin is not allowed.",
             remedy: "Start the node with --cors-origin for that site if it should be allowed.",
             example: "curl -X PUT -H 'Origin: http://evil.example' $P/kv/a -d 1"),
         entry(
@@ -102,8 +106,10 @@ extension ProblemCode {
         entry(
             .unprovenPeer, "unproven_peer", 403, "Unproven peer",
             cause:
-                "Paths under /peer/ are only for the cluster's nodes, and the request has no node "
-                + "credentials: the cluster key, a node certificate or the peer secret.",
+                """
+                Paths under /peer/ are only for traffic between nodes, and the request did not authenticate \
+                as a node with the cluster key, a node certificate or the peer secret.
+                """,
             remedy:
                 "Start all nodes with the same --cluster-key-file, or with node certificates. Clients "
                 + "should use the other paths.",
@@ -160,8 +166,11 @@ extension ProblemCode {
             example: "curl -X POST '$P/groups/absent/join?worker=w1'"),
         entry(
             .notAMember, "not_a_member", 404, "Not a member",
-            cause: "The worker has not joined the group, or was evicted because it was silent for its ttl "
-                + "or did not confirm a revocation in time. It owns no partitions.",
+            cause:
+                """
+                The worker has not joined the consumer group, or was evicted because it sent no request \
+                within its ttl or did not release a revoked partition in time. It owns no partitions.
+                """,
             remedy:
                 """
                 Stop all work on the worker's partitions, then join: curl -X POST \
@@ -170,13 +179,20 @@ extension ProblemCode {
             example: "curl -X POST '$P/groups/g/sync?worker=stranger&generation=1'"),
         entry(
             .memberFenced, "member_fenced", 409, "Member fenced",
-            cause: "Another process has joined the group under this member's name, and has new tokens.",
+            cause:
+                """
+                Another process has joined the consumer group under the same worker name, so this process \
+                has lost its partitions and its fencing tokens are stale.
+                """,
             remedy: "Stop all work and do not join again. Give each process a unique name.",
             example: "curl '$P/groups/g/assignment?worker=w1&lease=l-old'"),
         entry(
             .participantNotFound, "participant_not_found", 404, "Participant not found",
-            cause: "No node or registered participant has that name. The participant's lease may have "
-                + "ended.",
+            cause:
+                """
+                No node or participant (a client registered to receive messages) has that name. A \
+                participant is removed when its lease ends.
+                """,
             remedy: "Register the participant: curl -X PUT '$P/participants/a?ttl=30s'",
             example: "curl $P/inbox/nobody"),
         entry(
@@ -186,7 +202,7 @@ extension ProblemCode {
             example: "curl -X POST '$P/barriers/absent/arrive?member=w1'"),
         entry(
             .lockNotFound, "lock_not_found", 404, "Lock not found",
-            cause: "The lock has no holder and no waiters, so there is nothing to break.",
+            cause: "The lock has no holder and no waiters, so it cannot be forcibly released.",
             remedy: "List the held locks with /locks. Locks need not be created; just acquire one.",
             example: "curl -X DELETE $P/locks/free"),
         entry(
@@ -196,7 +212,7 @@ extension ProblemCode {
             example: "curl -X POST $P/semaphores/none/acquire"),
         entry(
             .noLeaderElected, "no_leader_elected", 404, "No leader elected",
-            cause: "The election currently has no leader.",
+            cause: "No client currently leads the named election. This is unrelated to the Raft leader.",
             remedy: "Campaign, or try again later.", example: "curl $P/elections/none"),
         entry(
             .memberNotFound, "member_not_found", 404, "Member not found",
@@ -204,12 +220,19 @@ extension ProblemCode {
             example: "curl $P/members/nobody"),
         entry(
             .faultNotFound, "fault_not_found", 404, "Fault not found",
-            cause: "This node has no fault with that id: it has expired, was removed or never existed.",
+            cause:
+                """
+                This node has no injected fault with that id: it has expired, was removed or never existed.
+                """,
             remedy: "List the faults with /faults. DELETE /faults removes all of them on every node.",
             example: "curl -X DELETE $P/faults/n1-1"),
         entry(
             .snapshotNotFound, "snapshot_not_found", 404, "Snapshot not found",
-            cause: "This node has no snapshot with that name. Each node keeps only its own two newest.",
+            cause:
+                """
+                This node has no snapshot with that name. Snapshots are local to each node, which keeps only \
+                the two newest.
+                """,
             remedy: "List the snapshots with GET /snapshots. GET /snapshots/latest creates one if necessary.",
             example: "curl $P/snapshots/1-1"),
         entry(
@@ -220,8 +243,11 @@ extension ProblemCode {
             example: "curl $P/events/1-18f2a-7"),
         entry(
             .messageNotFound, "message_not_found", 404, "Message not found",
-            cause: "This node did not send a message with that id, or no longer has its record. In a "
-                + "step: the message is not in the inbox.",
+            cause:
+                """
+                This node did not send a message with that id, or no longer has its record; or POST \
+                /participants/{name}/step names a message that is not in the inbox.
+                """,
             remedy: "Query the node that accepted the message; the Parley-Node header of the response to "
                 + "the send names that node. GET /inbox/{participant} lists an inbox.",
             example: "curl $P/messages/01JDABCDEFGHJKMNPQRSTVWXYZ"),
