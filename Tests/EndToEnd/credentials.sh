@@ -31,6 +31,15 @@ for verbs in "create revoke" "make end"; do
     read -r create revoke <<<"$verbs"
     token=$(admin token "$create" --user alice)
     same "token $create prints a working token" alice "$(PARLEY_AUTH_TOKEN=$token who-am-i)"
+    for wrong in backup "$token" "${token##*-}"; do
+        code=0
+        said=$(admin token "$revoke" "$wrong" 2>&1) || code=$?
+        same "token $revoke with a name or a secret exits with 3" 3 "$code"
+        check "it explains ids" grep -q "16 hexadecimal digits.*parley token list" <<<"$said"
+        same "it prints no secret" 0 "$(grep -c "${token##*-}" <<<"$said")"
+    done
+    said=$(curl -s -X DELETE --oauth2-bearer "$token" "$(url 1)/auth/tokens/$token")
+    same "the node does not echo a secret" "token_not_found 0" "$(jq -r .code <<<"$said") $(grep -c "${token##*-}" <<<"$said")"
     id=${token#parley-}
     admin token "$revoke" "${id%-*}" >/dev/null
     same "token $revoke invalidates it" 401 "$(status -H "Authorization: Bearer $token" "$(url 1)/auth/whoami")"

@@ -207,11 +207,9 @@ struct TokenSubcommand: ParsableCommand {
 
     struct Revoke: ParsableCommand {
         static let configuration = CommandConfiguration(abstract: "Revoke a token immediately.")
-        @Argument(help: "The token's id, as shown by list.") var id: String
+        @Argument(help: "The token's id: 16 hexadecimal digits, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
-        }
+        func run() throws { try revokeToken(id, connection) }
     }
 
     // The old command names are separate subcommands, not `aliases`, so that tools which walk the command
@@ -228,12 +226,22 @@ struct TokenSubcommand: ParsableCommand {
 
     struct EndAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "end", abstract: "Alias for 'revoke'.")
-        @Argument(help: "The token's id, as shown by list.") var id: String
+        @Argument(help: "The token's id: 16 hexadecimal digits, as shown by list.") var id: String
         @OptionGroup(title: "Connection") var connection: ClientOptions
-        func run() throws {
-            try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
-        }
+        func run() throws { try revokeToken(id, connection) }
     }
+}
+
+/// Revokes a token. An argument that looks like a secret is not sent, because a request's path may be logged.
+private func revokeToken(_ id: String, _ connection: ClientOptions) throws(CommandFailure) {
+    let hexadecimalRuns = id.split(whereSeparator: { !$0.isHexDigit })
+    guard hexadecimalRuns.allSatisfy({ $0.count < 32 }) else {
+        throw CommandFailure(
+            .notFound,
+            "token_not_found: expected a token id (16 hexadecimal digits), not a secret; a token has the "
+                + "form parley-ID-SECRET, and parley token list shows the ids")
+    }
+    try sendAndPrint(ParleyRequest("DELETE", ParleyRequest.path("/auth/tokens", id)), connection)
 }
 
 extension JSONWriter {

@@ -455,7 +455,13 @@ extension HTTPAPI {
         case .userNotFound(let name): return Problem(.userNotFound, "there is no user '\(name)'")
         case .roleNotFound(let name): return Problem(.roleNotFound, "there is no role '\(name)'")
         case .tokenNotFound(let id):
-            return Problem(.tokenNotFound, "there is no token '\(readable(id.utf8))'")
+            // Only an id is echoed, because any other text may be a pasted secret.
+            let isID = id.utf8.count == 16 && id.allSatisfy(\.isHexDigit)
+            let reason =
+                isID
+                ? "there is no token with the id '\(id)'"
+                : "expected a token id (16 hexadecimal digits), not a token's name or secret"
+            return Problem(.tokenNotFound, "\(reason); parley token list (GET /auth/tokens) shows the ids")
         case .roleInUse(let role, let user):
             return Problem(.roleInUse, "the role '\(role)' is still assigned to the user '\(user)'").with(
                 "user", .text(user))
