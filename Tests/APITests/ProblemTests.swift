@@ -56,6 +56,11 @@ import Testing
         #expect(Problem(code).detail.hasSuffix("."))
     }
 
+    @Test func `list the help topics in a sentence of their own`() throws {
+        let detail = try #require(immediate(.get, "/help/nope")?.json["detail"]?.string)
+        #expect(detail.hasPrefix("there is no help on 'nope'. Topics: consistency, "))
+    }
+
     @Test func `are all listed`() throws {
         let items = try #require(immediate(.get, "/problems")?.json["items"]?.elements)
         #expect(items.count == ProblemCode.allCases.count)

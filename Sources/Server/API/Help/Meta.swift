@@ -22,7 +22,7 @@ extension HTTPAPI {
             let topic = try request.name("topic")
             guard let text = Help.topics.first(where: { $0.name == topic })?.text else {
                 let names = Help.topics.map(\.name)
-                let suggestion = closestMatch(to: topic, among: names).map { "; did you mean \($0)?" } ?? ""
+                let suggestion = closestMatch(to: topic, among: names).map { "; did you mean \($0)?" } ?? "."
                 throw Problem(
                     .noSuchRoute,
                     "there is no help on '\(readable(topic.utf8))'\(suggestion) Topics: "
