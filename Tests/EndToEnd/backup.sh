@@ -51,9 +51,9 @@ files() { (cd "$WORK" && find n1 n3 -type f -exec sha256sum {} + | sort); }
 before=$(files)
 said=$("$PARLEY_BIN" recover "$WORK/n1" "$WORK/n3" --backup "$WORK/left.parley")
 same "the folders stay as they are" "$before" "$(files)"
-check "two folders of three have everything" grep -q "Of 3 members 2 are here: everything" <<<"$said"
+check "two folders of three have everything" grep -q "2 of 3 members are here: everything" <<<"$said"
 said=$("$PARLEY_BIN" recover "$WORK/n2")
-check "one may not, and says so" grep -q "Of 3 members 1 are here: the last writes may have reached only the other nodes" <<<"$said"
+check "one may not, and says so" grep -q "1 of 3 members is here: the last writes may have reached only the other nodes" <<<"$said"
 refused "what is no data folder is refused" "is not a node's data directory" "$PARLEY_BIN" recover "$WORK"
 
 # holds NAME: the new cluster has what the backup held, and a history of its own

@@ -88,8 +88,8 @@ end_all
 
 cp -r "$WORK/n3" "$WORK/copy"
 run recover "$WORK/n3" "$WORK/n7"
-said "recover does not count a learner" 0 'Of 3 voters 1 are here: the last writes may'
+said "recover does not count a learner" 0 '1 of 3 voters is here: the last writes may'
 run recover "$WORK/n3" "$WORK/n3" "$WORK/copy" "$WORK/n4" "$WORK/n6"
-said "nor copies, nor removed members" 0 'Of 3 (voters|members) 1 are here: the last writes may'
+said "nor copies, nor removed members" 0 '1 of 3 (voters|members) is here: the last writes may'
 run recover "$WORK/n3" "$WORK/n2" "$WORK/n7"
-said "two of three voters prove completeness" 0 'Of 3 voters 2 are here: everything that was acknowledged'
+said "two of three voters prove completeness" 0 '2 of 3 voters are here: everything that was acknowledged'

@@ -25,6 +25,11 @@ package struct DurationArgument: ExpressibleByArgument, Equatable {
     }
 }
 
+/// Formats a count with a noun that has a regular plural, as in "1 key" and "2 keys".
+package func formatCount(_ count: Int, _ noun: String) -> String {
+    count == 1 ? "1 \(noun)" : "\(count) \(noun)s"
+}
+
 /// Formats a duration in its two largest units.
 package func formatDuration(_ milliseconds: Double) -> String {
     if milliseconds < 1_000 { return "\((milliseconds * 10).rounded() / 10) ms" }

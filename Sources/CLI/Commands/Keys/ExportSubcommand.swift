@@ -36,7 +36,7 @@ struct Export: ParsableCommand, AcceptsRawBytes {
         if connection.json {
             printResponse(Array("{\"keys\":\(export.count),\"revision\":\(export.revision)}".utf8))
         } else {
-            Terminal.line("\(export.count) keys as of revision \(export.revision)")
+            Terminal.line("\(formatCount(export.count, "key")) as of revision \(export.revision)")
         }
     }
 }

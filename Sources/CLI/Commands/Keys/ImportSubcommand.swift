@@ -38,7 +38,7 @@ struct Import: ParsableCommand, AcceptsRawBytes {
             printResponse(
                 Array("{\"lines\":\(run.lines),\"stored\":\(run.stored),\"failed\":\(run.failed)}".utf8))
         } else {
-            Terminal.line("\(run.stored) of \(run.lines) lines stored")
+            Terminal.line("\(run.stored) of \(formatCount(run.lines, "line")) stored")
         }
         guard run.failed == 0 else {
             throw CommandFailure(
@@ -157,7 +157,7 @@ private struct ImportRun {
                     let failure = CommandFailure(error)
                     throw CommandFailure(
                         failure.code,
-                        "the import failed after \(stored) lines were stored: \(failure.message)")
+                        "the import failed after storing \(formatCount(stored, "line")): \(failure.message)")
                 }
                 usleep(200_000)
             }

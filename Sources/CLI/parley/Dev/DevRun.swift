@@ -56,7 +56,7 @@ struct DevRun: ~Copyable {
 
     /// Starts all nodes and runs until a signal arrives or the cluster fails.
     mutating func run() throws(CommandFailure) {
-        Terminal.printStatus("starting \(plan.nodes.count) nodes, data in \(plan.directory)")
+        Terminal.printStatus("starting \(formatCount(plan.nodes.count, "node")), data in \(plan.directory)")
         do throws(SystemError) {
             try startAll()
         } catch {

@@ -32,7 +32,7 @@ struct Backup: ParsableCommand {
             }
             progress.finish()
             Terminal.line(
-                "sound: \(backup.keys) keys as of revision \(backup.revision), last changed "
+                "sound: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
                     + "\(backup.time.rfc3339), \(backup.bytes) bytes")
         }
     }
@@ -86,8 +86,8 @@ struct Restore: ParsableCommand {
         }
         progress.finish()
         Terminal.line(
-            "\(configuration.dataDirectory) is ready for parley serve: \(backup.keys) keys as of "
-                + (at ?? "revision \(backup.revision)"))
+            "\(configuration.dataDirectory) is ready for parley serve: \(formatCount(backup.keys, "key")) "
+                + "as of " + (at ?? "revision \(backup.revision)"))
     }
 }
 

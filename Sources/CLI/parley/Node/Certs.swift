@@ -90,7 +90,8 @@ struct Certs: ParsableCommand {
         let unit = daysLeft == 1 ? "day" : "days"
         Terminal.write(
             "parley: the authority \(directory)/ca.crt expires within \(daysLeft) \(unit); the new "
-                + "certificates will expire with it, instead of after \(days) days\n", to: STDERR_FILENO)
+                + "certificates will expire with it, instead of after \(formatCount(days, "day"))\n",
+            to: STDERR_FILENO)
     }
 
     private func holders() throws(CommandFailure) -> [CertificateAuthority.Subject] {

@@ -56,7 +56,8 @@ struct RecoverCommand: ParsableCommand {
         for (directory, exclusion) in zip(found, assessment.exclusions) {
             printStatus(
                 "\(directory.node): entry \(directory.last.index) of term \(directory.last.term), revision "
-                    + "\(directory.revision), \(directory.keys) keys, last changed \(directory.time.rfc3339)"
+                    + "\(directory.revision), \(formatCount(directory.keys, "key")), "
+                    + "last changed \(directory.time.rfc3339)"
                     + (exclusion.map { "; not counted: \($0)" } ?? ""))
         }
         let best = found[assessment.best]

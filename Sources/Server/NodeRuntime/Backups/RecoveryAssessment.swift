@@ -51,10 +51,13 @@ public struct RecoveryAssessment: Sendable {
             voters.count { !present.contains($0) } >= Quorum.majority(of: voters.count)
         }
         let voters = short ?? configuration.voters
-        let noun = configuration.members.count == voters.count ? "members" : "voters"
+        let noun = configuration.members.count == voters.count ? "member" : "voter"
+        let total = voters.count == 1 ? "1 \(noun)" : "\(voters.count) \(noun)s"
+        let found = voters.count(where: present.contains)
+        let verb = found == 1 ? "is" : "are"
         let count =
             (configuration.isJoint ? "A membership change was in progress. " : "")
-            + "Of \(voters.count) \(noun) \(voters.count(where: present.contains)) are here"
+            + "\(found) of \(total) \(verb) here"
         isComplete = short == nil
         verdict = "\(count): " + (short == nil ? "everything that was acknowledged is there." : doubt)
     }
