@@ -179,6 +179,18 @@ import WatchProtocol
         #expect(try answer("/health", status).json["reason"]?.string == "ALARM NOSPACE")
     }
 
+    @Test func `report that the node is out of service rather than leaderless`() throws {
+        var status = status()
+        #expect(try answer("/cluster", status).json["out_of_service"]?.string == nil)
+        let reason = "n2 is out of service: its state diverged"
+        status.leader = nil
+        status.checks.append(.init(name: "service", probes: [.readyz], isPassing: false, reason: reason))
+        let health = try answer("/health", status)
+        #expect(health.status == 503)
+        #expect(health.json["reason"]?.string == reason)
+        #expect(try answer("/cluster", status).json["out_of_service"]?.string == reason)
+    }
+
     @Test func `give metrics in the form asked for`() throws {
         var status = status()
         status.metrics = Array("parley_up 1\n".utf8)

@@ -54,6 +54,10 @@ check "writes" rejected -X PUT "$(url 1)/kv/other" -d x
 check "watches" rejected "$(url 1)/watch?key=config"
 check "and backups" rejected "$(url 1)/snapshots/latest"
 same "it is not ready, but alive" "503 200" "$(status "$(url 1)/readyz") $(status "$(url 1)/livez")"
+check "/health gives the reason" grep -q "n1 is out of service: its state diverged" <<<"$(curl -s "$(url 1)/health")"
+shown=$("$PARLEY_BIN" status --endpoints "$(endpoints)")
+check "status shows that it is out of service" grep -Eq '^n1 +[^ ]+ +out of service ' <<<"$shown"
+check "and gives the reason" grep -q "^n1 is out of service: its state diverged" <<<"$shown"
 same "the metric says that it diverged" 1 "$(metric 1 parley_state_diverged)"
 check "the doctor finds it on the node" finds 1 node_diverged n1
 check "and on the others" finds 2 node_diverged n1

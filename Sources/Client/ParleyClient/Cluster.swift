@@ -39,6 +39,8 @@ public struct NodeReport: Sendable {
     public var health: String?
     /// Why the node has no quorum, including the members that it cannot reach; nil if it has one.
     public var quorumFailure: String?
+    /// Why the node is out of service, and how to repair it; nil if it is in service.
+    public var outOfServiceReason: String?
     /// The response time.
     public var elapsed: Instant.TimeAmount
 }
@@ -144,7 +146,8 @@ extension ClusterClient {
             node.report = NodeReport(
                 term: json.number("term"), leader: json.text("leader"), revision: json.number("revision"),
                 commitIndex: json.number("commit_index"), health: json.text("health"),
-                quorumFailure: json.text("quorum_failure"), elapsed: elapsed)
+                quorumFailure: json.text("quorum_failure"), outOfServiceReason: json.text("out_of_service"),
+                elapsed: elapsed)
         }
     }
 

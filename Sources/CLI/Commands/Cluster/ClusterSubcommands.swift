@@ -47,11 +47,16 @@ struct StatusCommand: ParsableCommand {
         }
         Terminal.write(Terminal.table(rows), to: STDOUT_FILENO)
         for node in nodes {
-            if let failure = node.report?.quorumFailure { Terminal.line("\(node.name): \(failure)") }
+            if let reason = node.report?.outOfServiceReason {
+                Terminal.line(reason)
+            } else if let failure = node.report?.quorumFailure {
+                Terminal.line("\(node.name): \(failure)")
+            }
         }
     }
 
     private func state(_ name: String, _ report: NodeReport) -> String {
+        guard report.outOfServiceReason == nil else { return "out of service" }
         guard let leader = report.leader else { return "no leader" }
         return leader == name ? "leader" : "follower"
     }
@@ -82,6 +87,7 @@ struct StatusCommand: ParsableCommand {
         if let index = report.commitIndex { writer.field("commit_index", index) }
         if let health = report.health { writer.field("health", health) }
         if let failure = report.quorumFailure { writer.field("quorum_failure", failure) }
+        if let reason = report.outOfServiceReason { writer.field("out_of_service", reason) }
         writer.field("answered_in_us", report.elapsed.microseconds)
     }
 }

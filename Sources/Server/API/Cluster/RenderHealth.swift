@@ -61,7 +61,11 @@ extension HTTPAPI {
     ) -> HTTP.Response {
         let failing = status.checks.filter { $0.probes.contains(.readyz) && !$0.isPassing }
         let reason =
-            if status.leader == nil { "RAFT NO LEADER" } else if status.isLowOnDiskSpace {
+            if let outOfService = status.outOfServiceReason {
+                outOfService
+            } else if status.leader == nil {
+                "RAFT NO LEADER"
+            } else if status.isLowOnDiskSpace {
                 "ALARM NOSPACE"
             } else {
                 failing.first?.reason ?? ""

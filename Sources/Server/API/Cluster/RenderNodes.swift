@@ -180,6 +180,7 @@ extension HTTPAPI {
         json.field("quorum", status.quorum)
         json.field("health", status.clusterHealth.rawValue)
         if let failure = status.quorumFailure { json.field("quorum_failure", failure) }
+        if let reason = status.outOfServiceReason { json.field("out_of_service", reason) }
         json.field("fault_tolerance", status.faultTolerance)
         write(status.members, named: "members", to: &json)
     }
@@ -315,6 +316,9 @@ extension NodeStatus {
     public var faultTolerance: Int {
         max(0, members.count { $0.health == .ok && voters.contains($0.name) } - quorum)
     }
+
+    /// Why this node is out of service; nil if it is in service.
+    var outOfServiceReason: String? { checks.first { $0.name == "service" && !$0.isPassing }?.reason }
 
     var clusterHealth: ClusterHealth {
         if leader == nil || quorumFailure != nil || liveVoterCount < quorum { return .noQuorum }
