@@ -79,6 +79,8 @@ start 1
 wait_ready
 same "then" "made 404 hello" "$(get "$(url 1)/kv/order") $(status "$(url 1)/kv/large") $(get -X POST "$(url 1)/queues/mail/receive")"
 end KILL 1
+check "the help describes both directions of --at" grep -q "restores all state.*rolls back only the keys" \
+    <<<"$("$PARLEY_BIN" restore --help | tr -s ' \n' ' ')"
 refused "but not as they will be" "use a later backup" "$PARLEY_BIN" restore "$WORK/a.parley" --at 2200-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
 refused "nor before the first write" "no key had been written" "$PARLEY_BIN" restore "$WORK/a.parley" --at 2020-01-01T00:00:00Z --name n1 --data-dir "$WORK/none"
 refused "nor at no time" "is not a time such as" "$PARLEY_BIN" restore "$WORK/a.parley" --at noon --name n1 --data-dir "$WORK/none"

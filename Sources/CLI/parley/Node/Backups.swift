@@ -62,14 +62,15 @@ struct Restore: ParsableCommand {
     @Option(
         help: ArgumentHelp(
             """
-            Restore the keys as of this time, such as 2026-11-22T10:00:00Z. All other state comes from the \
-            backup.
+            Restore to this time, such as 2026-11-22T10:00:00Z. A time after the backup's last change \
+            restores all state by replaying incremental files. An earlier time rolls back only the keys; all \
+            other state stays as in the backup.
             """,
             valueName: "time"))
     var at: String?
     @Option(
         help: ArgumentHelp(
-            "The directory with the incremental backup files that --at needs. (default: the backup's)",
+            "The directory with the incremental files that --at replays. (default: the backup's)",
             valueName: "directory"
         ))
     var changes: String?
