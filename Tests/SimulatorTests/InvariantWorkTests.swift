@@ -86,6 +86,26 @@ struct InvariantWorkTests {
         expectViolation("I51") { try judge(invariant, kept, script) }
     }
 
+    @Test(arguments: [1, 2]) func `I51: a rewind that leaves a ready task in the future`(stale: Int) throws {
+        var script = CoordinationScript()
+        let (correct, faulty) = (TasksMatchModel(), TasksMatchModel())
+        var before: [TaskRecord] = []
+        for milliseconds: Int64 in [45_000, 100_000, 110_000] {
+            script.time = WallTime(milliseconds: milliseconds)
+            let added = try script.apply(.act(add()))
+            for invariant in [correct, faulty] { try judge(invariant, added, script) }
+            before = added.coordination?.work?.tasks ?? []
+        }
+        script.time = WallTime(milliseconds: 50_000)
+        let rewind = Store.Operation.coordinate(.timers(.rewind(term: Term(1), to: script.time)))
+        let rewound = try script.apply(rewind)
+        // The second task moves to 40 s and overtakes the first, which is allowed.
+        try judge(correct, rewound, script)
+        var wrong = rewound
+        wrong.coordination?.work?.tasks[stale] = before[stale]
+        expectViolation("I51") { try judge(faulty, wrong, script) }
+    }
+
     @Test func `I52: a claim and a message that end too early`() throws {
         for (milliseconds, isEarly) in [(960, false), (940, true)] {
             var script = CoordinationScript()

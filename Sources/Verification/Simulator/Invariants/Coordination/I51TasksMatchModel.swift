@@ -17,6 +17,8 @@ final class TasksMatchModel: CoordinationInvariant {
     private var lastOf: [String: TaskID] = [:]
     /// The highest number assigned to a task or a claim.
     private var lastNumber: UInt64 = 0
+    /// The log time after the previous entry about tasks, in milliseconds. Only a rewind lowers the log time.
+    private var previousTime: Int64 = 0
 
     func check(
         _ applied: StoreGhost.Applied, _ ghost: CoordinationGhost, term: Term, _ index: LogIndex
@@ -39,27 +41,35 @@ final class TasksMatchModel: CoordinationInvariant {
             }
         }
         model.end(leases: leases.subtracting(liveLeases))
-        if let work = ghost.work { try compare(work, index) }
+        if let work = ghost.work {
+            try compare(work, index)
+            previousTime = work.time.milliseconds
+        }
     }
 
-    /// Checks an entry that moves back the wall-clock time recorded in the log. Ready tasks must keep their
-    /// order, and none may be due in the future.
+    /// Checks an entry that moves back the wall-clock time recorded in the log. Ready tasks that are due by
+    /// the new time must not move. All later ones must move back by the same amount, at least as far as the
+    /// log time did, so they keep their order among themselves. They may overtake tasks that did not move.
     private func rewindTime(_ work: WorkGhost, _ index: LogIndex) throws(Violation) {
-        var last = (was: Int64.min, is: Int64.min)
+        let time = work.time.milliseconds
+        var commonShift: Int64?
         let ready = model.tasks.indices.filter { model.tasks[$0].state == .ready }
         for position in ready.sorted(by: { model.tasks[$0].due < model.tasks[$1].due }) {
             guard let task = work.tasks.first(where: { $0.id == model.tasks[position].id }) else { continue }
             let (was, now) = (model.tasks[position].due, task.due.milliseconds)
+            var expectedShift: Int64 = 0
+            if was > time {
+                expectedShift = commonShift ?? max(0, previousTime - time, was - now)
+                commonShift = expectedShift
+            }
             try require(
-                now <= was && (now <= work.time.milliseconds || now == was)
-                    && (last.was == was) == (last.is == now) || now >= last.is,
+                was - now == expectedShift,
                 """
                 entry \(index) rewinds time to \(work.time.milliseconds) ms and wrongly moves \(task) from \
                 \(was) ms
                 """
             )
             model.tasks[position].due = now
-            last = (was, now)
         }
     }
 
