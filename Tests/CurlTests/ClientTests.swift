@@ -41,15 +41,13 @@ import Testing
         #expect(response.field("none") == nil)
     }
 
-    @Test func `redirects are followed only when asked for`() throws {
+    @Test func `redirects are not followed`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
-        var call = CurlRequest("POST", "\(server.url)/moved", body: [1])
+        let call = CurlRequest("POST", "\(server.url)/moved", body: [1])
         let response = try client.perform(call)
         #expect(response.status == 307)
         #expect(response.field("location") == "/describe")
-        call.followsRedirects = true
-        #expect(text(try client.perform(call)).hasPrefix("POST "))
     }
 
     @Test func `the environment's proxy is ignored`() async {

@@ -102,7 +102,4 @@ static inline long parley_curl_http_1_1(void) { return CURL_HTTP_VERSION_1_1; }
 static inline int parley_curl_go_on(void) { return CURL_PREREQFUNC_OK; }
 static inline int parley_curl_abort(void) { return CURL_PREREQFUNC_ABORT; }
 
-/// The setting of CURLOPT_POSTREDIR that never turns a POST into a GET.
-static inline long parley_curl_keep_method(void) { return CURL_REDIR_POST_ALL; }
-
 #endif

@@ -17,8 +17,6 @@ public struct CurlRequest: Sendable {
     public var connectTimeout = Instant.TimeAmount.seconds(2)
     /// The timeout for the whole transfer, or nil for none.
     public var timeout: Instant.TimeAmount? = .seconds(30)
-    /// Whether to follow up to five redirects, preserving the method.
-    public var followsRedirects = false
     /// The maximum size of the response body, in bytes.
     public var responseLimit = 64 * 1024 * 1024
 
@@ -59,7 +57,7 @@ public struct CurlResponse: Sendable {
 ///
 /// A non-idempotent request is sent at most once. By default, libcurl resends any request if a reused
 /// connection closes without a response, even though the server may have processed it. This client reports an
-/// error instead, unless the method is GET or HEAD or the request follows redirects.
+/// error instead, unless the method is GET or HEAD.
 public struct HTTPClient: ~Copyable {
     private let easy = EasyHandle()
     // libcurl's callbacks write through pointers that must not move.
@@ -121,14 +119,10 @@ public struct HTTPClient: ~Copyable {
             throw CurlError(kind: .badRequest, code: 0, reason: validationError ?? "", reached: false)
         }
         state.pointee.begin(limit: request.responseLimit, consume: consume, handle: easy.pointer)
-        state.pointee.mayResend =
-            request.method == "GET" || request.method == "HEAD" || request.followsRedirects
+        state.pointee.mayResend = request.method == "GET" || request.method == "HEAD"
         easy.set(CURLOPT_URL, request.url)
         easy.set(CURLOPT_CONNECTTIMEOUT_MS, Int(request.connectTimeout.milliseconds))
         easy.set(CURLOPT_TIMEOUT_MS, request.timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
-        easy.set(CURLOPT_FOLLOWLOCATION, request.followsRedirects ? 1 : 0)
-        easy.set(CURLOPT_MAXREDIRS, 5)
-        easy.set(CURLOPT_POSTREDIR, parley_curl_keep_method())
         easy.set(CURLOPT_NOBODY, request.method == "HEAD" ? 1 : 0)
         let headers = HeaderList(Self.lines(of: request), isSigned: isSigning)
         easy.set(CURLOPT_HTTPHEADER, headers)
@@ -244,7 +238,7 @@ private struct TransferState {
             hasTooManyHeaders = true
             return false
         }
-        // Each redirect and each 1xx response starts a new set of header fields.
+        // Each 1xx response starts a new set of header fields.
         if line.starts(with: "HTTP/".utf8) { headers = [] }
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")) else { return true }
         func text(_ part: some Sequence<UInt8>) -> String {
