@@ -3,6 +3,7 @@ struct NetworkComponents {
     let injector: FaultInjector?
     let validator: PeerValidator
     let peerSender: PeerSender
+    let linkProber: FailedLinkProber
     let formatLevels: FormatLevelManager
 
     init(services: RequestServices, process: ProcessResources) {
@@ -17,6 +18,8 @@ struct NetworkComponents {
             environment: services.environment, core: services.core, transport: services.transport,
             metrics: services.metrics, peerChannel: process.peerChannel, lagTracker: services.lagTracker,
             clocks: services.clocks, explainer: services.explainer, injector: injector)
+        linkProber = FailedLinkProber(
+            environment: services.environment, core: services.core, probe: peerSender.greet)
         formatLevels = FormatLevelManager(
             environment: services.environment, core: services.core, submitter: services.submitter,
             persistedLevel: process.persistedLevel)

@@ -95,7 +95,7 @@ struct NodeComponents {
             operations.resources, operations.diagnostics, operations.collector, cluster.gossip,
             services.auditor, auth.largeBodies, replica.imports,
             messaging.receiver, replica.holds, network.injector, replica.voteCheck, operations.consistency,
-            network.formatLevels, cluster.membership, operations.backups,
+            network.formatLevels, network.linkProber, cluster.membership, operations.backups,
             // The reauthorizer runs after membership, and before any component that delivers data to a
             // client.
             auth.reauthorizer,
