@@ -11,6 +11,7 @@ import Testing
 @Suite struct ResourceLimitEnforcerTests {
     private final class Probe {
         var usedMemory = 10 << 20
+        var freedMemory = 0
         var published: ResourcePressure?
     }
 
@@ -29,7 +30,8 @@ import Testing
             diskSpace: DiskSpaceMonitor(
                 environment: environment, core: harness.core, metrics: services.metrics),
             publish: { [probe] shortage, _ in probe.published = shortage },
-            measureMemory: { [probe] in probe.usedMemory })
+            measureMemory: { [probe] in probe.usedMemory + probe.freedMemory },
+            trimMemory: { [probe] in probe.freedMemory = 0 })
         resources.register(with: harness.scheduler)
     }
 
@@ -58,6 +60,15 @@ import Testing
         probe.usedMemory = 10 << 20
         check()
         #expect(put() && probe.published == nil)
+    }
+
+    @Test func `freed memory is trimmed before writes are rejected, even right after another trim`() {
+        for _ in 1...2 {
+            probe.freedMemory = 1 << 30
+            harness.advance(by: .milliseconds(500))
+            check()
+            #expect(put() && resources.shortage == nil)
+        }
     }
 
     @Test func `a peer's shortage counts until its report expires`() {

@@ -29,7 +29,7 @@ struct OperationsComponents {
             environment: services.environment, core: services.core, transport: services.transport,
             doctor: services.doctor, inboxes: services.inboxes, checkpointQueue: process.checkpointQueue,
             buffers: services.buffers, submitter: services.submitter, diskSpace: diskSpace,
-            publish: network.peerSender.publishStatus, measureMemory: Memory.used)
+            publish: network.peerSender.publishStatus, measureMemory: Memory.used, trimMemory: Memory.trim)
         serviceState = OutOfServiceHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, doctor: services.doctor, streams: services.streams,

@@ -24,6 +24,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let publish: (ResourcePressure?, ResourcePressure?) -> Void
     /// Measures the process's memory in bytes.
     private let measureMemory: () -> Int
+    /// Returns freed memory to the kernel.
+    private let trimMemory: () -> Void
     /// Monitors free memory and disk space.
     private var usage: ResourceMonitor
 
@@ -31,7 +33,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
         inboxes: Inboxes, checkpointQueue: Mailbox<CheckpointCommand>, buffers: ResponseBuffers,
         submitter: CommandSubmitter, diskSpace: DiskSpaceMonitor,
-        publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int
+        publish: @escaping (ResourcePressure?, ResourcePressure?) -> Void, measureMemory: @escaping () -> Int,
+        trimMemory: @escaping () -> Void
     ) {
         self.environment = environment
         self.core = core
@@ -44,6 +47,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         self.diskSpace = diskSpace
         self.publish = publish
         self.measureMemory = measureMemory
+        self.trimMemory = trimMemory
         usage = ResourceMonitor(budget: environment.memoryBudget)
     }
 
@@ -182,14 +186,22 @@ final class ResourceLimitEnforcer: LoopComponent {
         let isFreed =
             usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
             || usage.used - state - usage.minOverheadSinceTrim > usage.budget.limit / 8
-        if now >= usage.nextTrim, isFreed || usage.used >= usage.budget.full {
-            Memory.trim()
-            usage.used = measureMemory()
-            (usage.peakStateSinceTrim, usage.minOverheadSinceTrim) = (state, usage.used - state)
-            usage.nextTrim = now + .seconds(1)
-        }
-        usage.memoryPressure = usage.localAllowance(state: state) < 1 << 20 ? memoryShortage : nil
+        // Freed memory must not cause writes to be rejected, so it is returned first.
+        let isUrgent =
+            usage.memoryPressure == nil && usage.isFull(state: state) && now >= usage.nextUrgentTrim
+        if isUrgent || now >= usage.nextTrim && (isFreed || usage.isFull(state: state)) { trim(state: state) }
+        usage.memoryPressure = usage.isFull(state: state) ? memoryShortage : nil
         buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
+    }
+
+    private func trim(state: Int) {
+        let start = Clock.now()
+        trimMemory()
+        usage.used = measureMemory()
+        (usage.peakStateSinceTrim, usage.minOverheadSinceTrim) = (state, usage.used - state)
+        usage.nextTrim = now + .seconds(1)
+        // Trimming a large heap is slow, so it may take only a tenth of the event loop's time.
+        usage.nextUrgentTrim = now + (Clock.now() - start) * 10
     }
 
     /// Whether the checkpoint in progress uses too much memory. A checkpoint keeps a copy of the state in

@@ -25,6 +25,8 @@ struct ResourceMonitor {
     /// The largest size of the state since memory was last trimmed.
     var peakStateSinceTrim = 0
     var nextTrim = Instant.zero
+    /// The earliest time of a trim that is needed to keep accepting writes.
+    var nextUrgentTrim = Instant.zero
     /// The lowest memory usage outside the state since memory was last trimmed.
     var minOverheadSinceTrim = 0
     /// The memory in use when the current checkpoint started.
@@ -47,7 +49,6 @@ struct ResourceMonitor {
     init(budget: MemoryBudget) {
         self.budget = budget
         planner = CacheBudgetPlanner(ownLimit: budget.limit)
-
     }
 
     /// Records the resource pressure, if any, in the query string of a peer's request.
@@ -69,6 +70,9 @@ struct ResourceMonitor {
         let holes = frozenState == nil ? max(0, peakState - state) : 0
         return budget.writeAllowance(using: used - min(holes, (budget.critical - budget.full) / 2))
     }
+
+    /// Whether this node has too little memory to accept writes that add data.
+    func isFull(state: Int) -> Bool { localAllowance(state: state) < 1 << 20 }
 
     /// Returns the bytes of writes that the member with the smallest limit can accept until the next check.
     /// That member reports memory pressure itself, but a burst could exceed its limit before the report
