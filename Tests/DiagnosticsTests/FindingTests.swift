@@ -159,6 +159,8 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         ),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
         (members { gone(&$0.peers[0], .wrongNode) }, [.wrongNode]),
+        (members { gone(&$0.peers[0], .rejected(status: 403)) }, [.wrongNode]),
+        (members { $0.peers[0].queryResult = .rejected(status: 403) }, []),
         (members { gone(&$0.peers[0], .unreachable("refused")) }, [.nodeDown]),
         (
             members {

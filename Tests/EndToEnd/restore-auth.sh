@@ -70,6 +70,7 @@ mv "$WORK/unrelated" "$WORK/n1"
 up 1
 check "an unrelated node rejects the restored cluster" within 20 grep -q "n1 .* status 403" "$WORK/n2.log" "$WORK/n3.log"
 PARLEY_AUTH_TOKEN=$unrelated_token check "and keeps serving its own users" within 10 serves 1
+check "and the doctor reports that" within 15 finds 2 wrong_node
 end TERM 1
 rm -rf "$WORK/n1"
 
@@ -98,3 +99,25 @@ mv "$WORK/second-leftover" "$WORK/n1"
 up 1
 check "the node from before that restore stops serving, too" within 20 is_out 1
 check "and its doctor says why" within 15 finds 1 foreign_history
+check "and the restored cluster's doctor reports the node" within 15 finds 2 wrong_node
+
+# The same without authentication.
+end_all
+rm -rf "$WORK"/n[123]
+up 1
+wait_ready
+parley 1 put config restored >/dev/null
+parley 1 backup "$WORK/open.parley" >/dev/null
+end TERM 1
+mv "$WORK/n1" "$WORK/open-leftover"
+"$PARLEY_BIN" restore "$WORK/open.parley" --name n1 --data-dir "$WORK/n1" --cluster-name renamed >/dev/null
+up 1 --cluster-name renamed
+wait_ready
+up 2 --join "$(url 1)"
+up 3 --join "$(url 1)"
+check "two nodes join a renamed cluster without authentication" within 40 tolerates_one
+end TERM 1
+rm -rf "$WORK/n1"
+mv "$WORK/open-leftover" "$WORK/n1"
+up 1
+check "its leftover node stops serving" within 20 is_out 1

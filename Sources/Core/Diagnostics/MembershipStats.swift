@@ -53,9 +53,9 @@ package struct MembershipStats: DiagnosticCheck {
         /// Whether the member counts as down. A short silence does not count, because it may be transient.
         fileprivate var isDown: Bool {
             switch queryResult {
+            case .none, .rejected(status: 403): silence.map { $0 >= .seconds(2) } ?? true
             case .reported, .tooOld, .rejected: false
             case .wrongNode, .foreignHistory, .unreachable: true
-            case .none: silence.map { $0 >= .seconds(2) } ?? true
             }
         }
     }
@@ -193,6 +193,14 @@ package struct MembershipStats: DiagnosticCheck {
                 .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
                 next: "curl \(peer.url)/version  # and compare --cluster on both")
         }
+        if peer.queryResult == .rejected(status: 403) {
+            return makeFinding(
+                .wrongNode,
+                "\(peer.name) rejects the peer credentials of \(reporter.node). It has another cluster key or "
+                    + "peer secret, or its data comes from another bootstrap or restore. In that case it may "
+                    + "be serving that data: stop it, move its data directory aside, and start it again.",
+                next: "parley doctor --endpoints \(peer.url)")
+        }
         if peer.isReachableByOthers {
             return Finding(
                 .linkCut, .warning, "\(reporter.node) can't reach \(peer.name), although other nodes can.",
@@ -214,9 +222,8 @@ package struct MembershipStats: DiagnosticCheck {
     }
 
     private func datagramLossFinding(_ peer: Peer, _ reporter: ReportingNode) -> Finding? {
-        guard peer.queryResult.isResponding, let span = peer.lostDatagrams, span >= .seconds(15) else {
-            return nil
-        }
+        guard peer.queryResult.isResponding, !peer.isDown, let span = peer.lostDatagrams, span >= .seconds(15)
+        else { return nil }
         return Finding(
             .datagramsLost, .warning,
             "\(peer.name) responds to \(reporter.node) over TCP, but no UDP datagrams get through.",
