@@ -48,8 +48,9 @@ import Testing
         solo.turn(.stateLost(NodeID(1)))
         let effects = solo.receive(3, 2, voteRequest(position(1, 1)))
         #expect(held(effects).isEmpty && sent(effects).isEmpty && solo.raft.vote == nil)
-        _ = solo.receive(3, 2, append(position(1, 1), [2], commit: 1))
-        #expect(held([]).isEmpty && solo.raft.lastIndex == LogIndex(2) && solo.raft.commit == LogIndex(1))
+        let appended = solo.receive(3, 2, append(position(1, 1), [2], commit: 1))
+        #expect(!(held(appended) + sent(appended)).contains(matched(2, after: position(1, 1))))
+        #expect(solo.raft.lastIndex == LogIndex(2) && solo.raft.commit == LogIndex(1))
         solo.sync()
         // It acknowledges its part of the leader's log as soon as it is eligible.
         #expect(sent(solo.turn(.becameEligible)) == [matched(2, after: position(2, 2))])
