@@ -85,6 +85,7 @@ struct TransportLoop: ~Copyable {
             // iteration.
             if multi.deadline <= now { multi.timeout(at: now) }
             while let finished = multi.takeFinished() { complete(finished) }
+            if multi.count == 0 { nextStallCheck = .never }
             if nextStallCheck <= now { failStalledBatches() }
             multi.takeChanges(into: &changes)
             for change in changes { apply(change) }
@@ -111,6 +112,8 @@ struct TransportLoop: ~Copyable {
         switch command {
         case .setAddresses(let peer, let authority, let addresses):
             peers[peer, default: Peer()].setAddresses(addresses.map(\.description), of: authority)
+            // A follower takes a closed connection for the leader's death, so none may be evicted.
+            multi.keepIdleConnections(atLeast: peers.count * limits.inFlightPerPeer + limits.fetches)
         case .send(let peer, let batch, let url, let body):
             send(Peer.Batch(number: batch, url: url, body: body), to: peer)
         case .fetch(let id, let peer, let url, let offset, let limit):

@@ -40,6 +40,8 @@ final class DatagramTransport {
     let links: LinkLayer
     /// Events gossiped to all nodes.
     let events: EventLayer
+    /// When each peer that joined after this node started was added.
+    private(set) var addedAt: [NodeID: Instant] = [:]
     private(set) var counters = Counters()
     /// Changes of ``membership`` that have not been reported yet.
     private(set) var transitions: [MemberTransition] = []
@@ -83,15 +85,27 @@ final class DatagramTransport {
                 membership.deadline, probes.deadline, links.deadline, events.deadline, delayed.deadline)
     }
 
+    /// The latest time at which the event loop must wake for ``wake(at:)``.
+    ///
+    /// Waking is most of an idle node's CPU time. The slack lets periodic timers drift until they coincide
+    /// with a Raft heartbeat, which wakes all nodes anyway.
+    var latestDeadline: Instant {
+        guard !hasNoPeers else { return deadline }
+        let slack = Instant.TimeAmount.milliseconds(25)
+        let periodic = min(membership.deadline, probes.deadline, events.deadline) + slack
+        return min(
+            periodic, links.deadline, delayed.deadline, events.events.isEmpty ? .never : events.deadline)
+    }
+
     /// Updates the set of peers.
     func updatePeers(_ memberList: MemberList, at now: Instant) {
         let peers = memberList.peers.map(\.id)
         for peer in seal.known where !peers.contains(peer) {
             _ = membership.remove(peer)
-            addresses[peer] = nil
+            (addresses[peer], addedAt[peer]) = (nil, nil)
             cipher.forget(peer)
         }
-        for peer in peers { _ = membership.add(peer, at: now) }
+        for peer in peers where membership.add(peer, at: now) { addedAt[peer] = now }
         seal.known = Set(peers)
         hasNoPeers = peers.isEmpty
         probes.setPeers(peers, at: now)

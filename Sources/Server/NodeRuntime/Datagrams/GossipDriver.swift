@@ -28,7 +28,7 @@ final class GossipDriver: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
-        scheduler.addDeadline { [self] in datagrams.deadline }
+        scheduler.addDeadline { [self] in datagrams.latestDeadline }
         scheduler.on(.wake) { [self] in if datagrams.deadline <= now { datagrams.wake(at: now) } }
         scheduler.on(.observe) { [self] in
             // Flush now, because clock probes and their replies must not wait for the end of the event loop

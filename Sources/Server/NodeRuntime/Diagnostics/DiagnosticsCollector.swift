@@ -165,7 +165,8 @@ final class DiagnosticsCollector: LoopComponent {
             peer.silence = lastHeard.map { now - $0 }
             peer.isReachableByOthers = member?.reachability == .indirect
             if member?.reachability == Reachability.none {
-                peer.lostDatagrams = now - (member?.lastHeard ?? environment.startedAt)
+                peer.lostDatagrams =
+                    now - (member?.lastHeard ?? datagrams.addedAt[known.id] ?? environment.startedAt)
             }
             peer.version = index.flatMap { sources.peerVersion($0) }
             return peer

@@ -13,6 +13,9 @@ struct DescriptorBudget: Equatable {
     static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
+    /// Further outbound peer connections, four to each member of the largest cluster. They are requested from
+    /// the kernel, but do not displace clients if the limit is lower.
+    static let largeClusterUse = 4_000
     /// The minimum number of client connections, however low the descriptor limit is.
     static let minClientConnections = 16
 
@@ -38,7 +41,7 @@ func makeServer(
     let wanted = configuration.httpMaxConnections
     let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors
     let descriptors = ProcessLimits.raiseDescriptorLimit(
-        DescriptorBudget.descriptors(for: wanted) + handshakeDescriptors)
+        DescriptorBudget.descriptors(for: wanted) + handshakeDescriptors + DescriptorBudget.largeClusterUse)
     // There is at most one handshake per connection.
     let budget = DescriptorBudget(
         clients: wanted, descriptors: max(descriptors - handshakeDescriptors, descriptors / 2))
