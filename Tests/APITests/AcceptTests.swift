@@ -12,12 +12,12 @@ struct AcceptTests {
         ("application/json , TEXT/PLAIN ; Q=0.9", false), ("text/plain;q=0.2, application/*;q=0.3", false),
         ("*/*", false), ("text/plain, application/json", true), ("text/*", false),
     ])
-    func `the type that is wanted most is given`(accept: String, isText: Bool) throws {
+    func `the response uses the media type that Accept prefers`(accept: String, isText: Bool) throws {
         let response = try #require(immediate(.get, "/nowhere", ["Accept": accept]))
         #expect(response.fieldText("Content-Type")?.hasPrefix("text/plain") == isText)
     }
 
-    @Test func `a browser's stream that is refused for now can be taken up again`() throws {
+    @Test func `a retryable error on an SSE request is sent as a 200 stream with a retry field`() throws {
         var traits = RequestTraits(flags: .events)
         let context = ResponseContext(revision: Revision(7))
         let refused = api.problem(.noLeader, traits: traits, context: context)

@@ -9,7 +9,7 @@ import Store
 import Testing
 import WatchProtocol
 
-@Suite struct `The record of requests` {
+@Suite struct `Audit log` {
     private func requestContext(
         _ method: HTTP.Method, _ target: String, _ fields: [String: String] = [:], body: String? = nil
     ) -> AuditedRequest {
@@ -38,7 +38,7 @@ import WatchProtocol
         (.put, "/auth/users/zoe", "{}", true), (.put, "/kv/a?nonsense", "x", false),
         (.delete, "/members/n3", "", true), (.delete, "/faults", "", true), (.get, "/faults", "", false),
     ])
-    func `has what is to change something, and no renewals`(
+    func `requests that change state count as mutating, but reads and renewals do not`(
         _ method: HTTP.Method, _ target: String, _ body: String, _ isChange: Bool
     ) {
         #expect(requestContext(method, target, body: body).isMutating == isChange)
@@ -48,12 +48,14 @@ import WatchProtocol
         ("/kv/app/db", "app/db"), ("/kv/%61pp%2Fdb", "app/db"), ("/api/v1/kv/app%2fdb", "app/db"),
         ("/kv/../x", "../x"), ("/kv/a%0Ab", "a\nb"),
     ])
-    func `names a key in one way, however it was written`(_ target: String, _ name: String) throws {
+    func `a record has the same key name however the path was encoded`(_ target: String, _ name: String)
+        throws
+    {
         let line = try line(requestContext(.put, target, body: "x"))
         #expect(line["name"]?.string == name && line["route"]?.string == "/kv/{key...}")
     }
 
-    @Test func `names what has two names, what is no text, and what leads nowhere`() throws {
+    @Test func `a record names two-part resources, binary keys and unknown paths`() throws {
         let link = requestContext(.put, "/faults/links/n1/n2?ttl=1s", body: #"{"drop":1}"#)
         #expect(try line(link)["name"]?.string == "n1/n2")
         #expect(try line(requestContext(.put, "/kv/%ff", body: "x"))["name_b64"]?.string == "/w==")
@@ -61,7 +63,7 @@ import WatchProtocol
         #expect(lost["route"] == .null && lost["name"]?.string == "/nowhere/x")
     }
 
-    @Test func `names what the body names`() throws {
+    @Test func `a record lists up to 20 keys or recipients from the request body`() throws {
         func items(_ target: String, _ body: String) throws -> [String?]? {
             try line(requestContext(.post, target, body: body))["items"]?.elements?.map(\.string)
         }
@@ -72,7 +74,7 @@ import WatchProtocol
         #expect(try items("/kv", lines)?.count == 20)
     }
 
-    @Test func `tells parameters that say what it is about, and no others`() throws {
+    @Test func `a record includes only the query parameters that identify the target`() throws {
         let range = requestContext(.delete, "/kv?prefix=tmp/")
         #expect(try line(range)["parameters"]?["prefix"]?.string == "tmp/")
         let claim = requestContext(.post, "/elections/e/campaign?candidate=me&value=hidden&ttl=5s")
@@ -80,7 +82,7 @@ import WatchProtocol
         #expect(render?.members?.map(\.name) == ["candidate"])
     }
 
-    @Test func `has no value, no password and no token`() throws {
+    @Test func `a record contains no values, passwords or tokens`() throws {
         let secret = "hidden-9f"
         let requests = [
             requestContext(.put, "/kv/a", body: secret),
@@ -98,7 +100,7 @@ import WatchProtocol
         }
     }
 
-    @Test func `says who, from where, and how it ended`() throws {
+    @Test func `a record includes the user, address, node, status and request ID`() throws {
         let line = try line(requestContext(.put, "/kv/a", body: "x")) { record in
             (record.principal, record.address) = (Principal(user: "zoe", token: "ab12"), "10.0.0.9")
             (record.status, record.problem) = (403, .permissionDenied)
@@ -110,7 +112,7 @@ import WatchProtocol
         #expect(line["request_id"]?.string == "\(RequestID(high: 1, low: 2))")
     }
 
-    @Test func `knows a refusal by its answer, also by one that is a stream`() {
+    @Test func `a response carries its problem code, even when the error is sent as a stream`() {
         let rejection = api.problem(.permissionDenied, context: Fixture().context)
         #expect(rejection.problem == .permissionDenied && rejection.problem?.isAccessDenial == true)
         let traits = RequestTraits(flags: .events)
@@ -124,7 +126,7 @@ import WatchProtocol
         }
     }
 
-    @Test func `is listed, or followed`() throws {
+    @Test func `GET /audit lists or streams records and validates its parameters`() throws {
         func ask(_ target: String, _ fields: [String: String] = [:]) throws -> AuditPlan {
             guard case .audit(let request) = plan(.get, target, fields) else {
                 throw Unexpected(plan(.get, target, fields))

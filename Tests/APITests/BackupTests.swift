@@ -19,7 +19,7 @@ import Testing
             context: ResponseContext(revision: Revision(9), term: Term(2), leader: nil))
     }
 
-    @Test func `are sent whole, with a name and a digest`() throws {
+    @Test func `a full download has digest, location and revision headers`() throws {
         let (response, bytes) = try head()
         #expect(response.status == 200 && bytes == 0..<1_000)
         #expect(response.fieldText("Repr-Digest") == "crc32c=:AQIDBA==:")
@@ -34,8 +34,9 @@ import Testing
             ("bytes=20-10", 200, 0..<1_000), ("bytes=-5", 200, 0..<1_000), ("bytes=+1-", 200, 0..<1_000),
             ("bytes=1-2,4-5", 200, 0..<1_000), ("lines=1-2", 200, 0..<1_000),
         ])
-    func `are sent in part, if the range is one`(_ range: String, _ status: Int, _ wanted: Range<Int>) throws
-    {
+    func `a single valid Range is served as 206, and a malformed one is ignored`(
+        _ range: String, _ status: Int, _ wanted: Range<Int>
+    ) throws {
         let (response, bytes) = try head(["Range": range])
         #expect(response.status == status && bytes == wanted)
         guard status == 206 else { return }
@@ -43,13 +44,13 @@ import Testing
         #expect(response.fieldText("Content-Range") == "bytes \(wanted.lowerBound)-\(last)/1000")
     }
 
-    @Test func `are sent whole to who has a part of another one`() throws {
+    @Test func `a mismatched If-Range returns the whole backup`() throws {
         let tag = try #require(try head().response.fieldText("ETag"))
         #expect(try head(["Range": "bytes=5-", "If-Range": tag]).bytes == 5..<1_000)
         #expect(try head(["Range": "bytes=5-", "If-Range": "\"other\""]).bytes == 0..<1_000)
     }
 
-    @Test func `are new unless they are named`() throws {
+    @Test func `a backup request is linearizable unless it names a snapshot ID`() throws {
         #expect(try local("/snapshots/latest").freshness.level == .linearizable)
         #expect(try local("/snapshots", method: .post).freshness.level == .linearizable)
         #expect(try local("/snapshots/7-2").freshness.level != .linearizable)

@@ -6,7 +6,7 @@ import Store
 import Testing
 
 @Suite struct `Barriers` {
-    @Test func `say what a word can be that is none`() {
+    @Test func `an invalid parameter's error lists the allowed values`() {
         for (target, description) in [
             ("/barriers/b?parties=2&generations=x", "generations must be one of cyclic, once, not 'x'"),
             ("/groups/g?strategy=x", "strategy must be one of consistent_hash, round_robin, sticky, not 'x'"),
@@ -17,7 +17,7 @@ import Testing
         #expect(short == "ttl must be from 1s to 24h, not '1ms'")
     }
 
-    @Test func `release all parties with their place in the order of arrival`() throws {
+    @Test func `a barrier releases all parties with their arrival index`() throws {
         var fixture = Fixture()
         let made = try fixture.answer(.put, "/barriers/start?parties=2&ttl=10m")
         #expect(made.status == 201 && made.fieldText("Location") == "/barriers/start")
@@ -35,7 +35,7 @@ import Testing
         #expect(other.json["generation"]?.integer == 2)
     }
 
-    @Test func `tell who waits when all have arrived`() throws {
+    @Test func `a waiting party gets its response when the last party arrives`() throws {
         var fixture = Fixture()
         let plan = try write(.post, "/barriers/b/arrive?member=w1&parties=2&wait=60s")
         let outcome = fixture.apply(plan.operation(at: .zero))
@@ -52,7 +52,7 @@ import Testing
         #expect(response.status == 200 && response.json["index"]?.integer == 1 && settled.count == 1)
     }
 
-    @Test func `say who broke them, until they are reset`() throws {
+    @Test func `a broken barrier reports the member that broke it until it is reset`() throws {
         var fixture = Fixture()
         fixture.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         let arrived = try fixture.answer(.post, "/barriers/b/arrive?member=w1&parties=3&lease=l")
@@ -70,7 +70,7 @@ import Testing
         #expect(gone.status == 404 && gone.code == "lease_not_found")
     }
 
-    @Test func `hold those who leave until all have left`() throws {
+    @Test func `leaving a barrier does not complete until all parties have left`() throws {
         var fixture = Fixture()
         for member in ["w1", "w2"] {
             _ = try fixture.answer(.post, "/barriers/b/arrive?member=\(member)&parties=2")
@@ -86,7 +86,7 @@ import Testing
         #expect(withdrawn.json["withdrawn"]?.bool == true && withdrawn.json["arrived"]?.integer == 0)
     }
 
-    @Test func `are listed, opened once, and deleted`() throws {
+    @Test func `barriers can be listed and deleted, and a one-shot barrier stays open`() throws {
         var fixture = Fixture()
         for name in ["a", "b", "c"] {
             _ = try fixture.answer(.put, "/barriers/\(name)?parties=1&generations=once")
@@ -119,7 +119,9 @@ import Testing
             (.post, "/barriers/b/leave", "bad_request"), (.post, "/barriers/%0a/reset", "bad_request"),
             (.get, "/barriers?cursor=x", "bad_request"),
         ] as [(HTTP.Method, String, String)])
-    func `name what makes no sense`(_ method: HTTP.Method, _ target: String, _ code: String) {
+    func `invalid barrier requests are rejected with the matching error code`(
+        _ method: HTTP.Method, _ target: String, _ code: String
+    ) {
         #expect(immediate(method, target)?.code == code)
     }
 }

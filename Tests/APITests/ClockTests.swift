@@ -29,7 +29,7 @@ import Testing
         return api.render(local: plan, status: status, context: ResponseContext(revision: Revision(1)))
     }
 
-    @Test func `are shown, moved by events, and set by what is received`() throws {
+    @Test func `clocks can be read, ticked and advanced by an observed timestamp`() throws {
         var clocks = ProcessClocks(name: "n1")
         var json = try Self.answer(.get, "/clock", nil, &clocks).json
         #expect(json["lamport"]?.integer == 0 && json["physical"]?["monotonic_ms"]?.integer == 9_000)
@@ -46,7 +46,7 @@ import Testing
         #expect(json["vector"]?["x"] == nil)
     }
 
-    @Test func `what the nodes know of each other's clocks is a matrix`() throws {
+    @Test func `/clock/skew reports clock offsets between nodes as a matrix`() throws {
         guard case .local(let plan) = plan(.get, "/clock/skew") else { throw Unexpected(plan(.get, "/")) }
         var status = NodeStatus()
         status.clock = ClockStatus(wall: Self.wall, monotonic: .zero, errorBound: nil, stamp: Stamp())
@@ -66,7 +66,7 @@ import Testing
         #expect(json.json["agreement"]?["agreeing"]?.integer == 2)
     }
 
-    @Test func `true time is within the interval, as far as somebody knows`() throws {
+    @Test func `/clock/now reports an uncertainty interval only when the error bound is known`() throws {
         var clocks = ProcessClocks(name: "n1")
         var json = try Self.answer(
             .get, "/clock/now?uncertainty", nil, &clocks, errorBound: .milliseconds(40)
@@ -80,7 +80,7 @@ import Testing
         #expect(json["synchronized"] == .bool(false) && json["earliest"] == nil)
     }
 
-    @Test func `what can't be right is refused with what is wrong, and moves none`() throws {
+    @Test func `an out-of-range timestamp is rejected with details and advances no clock`() throws {
         var clocks = ProcessClocks(name: "n1")
         let before = clocks.stamp
         let ahead = try Self.answer(
@@ -102,7 +102,7 @@ import Testing
         (#"{"hlc":"2026-11-22T10:52:33.120Z/+0ff"}"#, 422, "invalid"),
         (#"{"vector":{"":1}}"#, 422, "invalid"), (#"{"vector":{"a":"1"}}"#, 400, "bad_json"),
     ])
-    func `a stamp that is none is refused`(body: String, status: Int, code: String) throws {
+    func `a malformed timestamp is rejected`(body: String, status: Int, code: String) throws {
         for (target, body) in [
             ("/clock/observe", body), ("/clock/compare", #"{"a":{"lamport":1},"b":\#(body)}"#),
         ] {
@@ -111,7 +111,7 @@ import Testing
         }
     }
 
-    @Test func `a vector of too many processes is refused while it is read`() throws {
+    @Test func `a vector clock with too many processes is rejected during parsing`() throws {
         let names = (0..<100_000).map { "\"p\($0)\":1" }.joined(separator: ",")
         let response = try #require(immediate(.post, "/clock/observe", body: "{\"vector\":{\(names)}}"))
         #expect(response.status == 422 && response.code == "invalid")
@@ -126,7 +126,9 @@ import Testing
         ),
         (#"{"b":{"lamport":4},"a":{"lamport":4}}"#, "equal", "lamport"),
     ])
-    func `two times are compared`(body: String, order: String, by: String) throws {
+    func `/clock/compare reports the order of two timestamps and the clock used`(
+        body: String, order: String, by: String
+    ) throws {
         let response = try #require(immediate(.post, "/clock/compare", body: body))
         #expect(response.status == 200)
         #expect(response.json["order"]?.string == order && response.json["by"]?.string == by)
@@ -136,12 +138,12 @@ import Testing
         #"{"a":{"lamport":1}}"#, #"{"a":{"lamport":1},"b":{}}"#,
         #"{"a":{"lamport":1},"b":{"vector":{"n1":1}}}"#,
     ])
-    func `what has no clock in common can't be compared`(body: String) throws {
+    func `timestamps with no clock in common cannot be compared`(body: String) throws {
         let response = try #require(immediate(.post, "/clock/compare", body: body))
         #expect(response.status == 422 && response.json["errors"]?.elements?.isEmpty == false)
     }
 
-    @Test func `a request may carry one time, which is one`() throws {
+    @Test func `a request may carry at most one well-formed Parley-Clock header`() throws {
         func carried(_ fields: [(name: String, value: String)]) -> HTTPAPI.ClockHeader {
             api.clock(of: HTTP.Request(method: .get, target: "/kv/a", fields: fields, body: []))
         }
@@ -166,7 +168,7 @@ import Testing
         #expect(rejection.json["applied"]?.string == "no")
     }
 
-    @Test func `are a part of the node's state`() throws {
+    @Test func `/state includes the node's clocks`() throws {
         guard case .local(let plan) = plan(.get, "/state") else { throw Unexpected(plan(.get, "/state")) }
         var clocks = ProcessClocks(name: "n1")
         clocks.tick(at: Self.wall)

@@ -21,7 +21,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     }
 
     @Test(arguments: foreign)
-    func `reach no GET route that changes something, and all others`(_ fields: [String: String]) throws {
+    func `cross-site GETs are denied only on routes with side effects`(_ fields: [String: String]) throws {
         var (seen, denied): (Set<String>, Set<String>) = ([], [])
         let probes = ["/livez/loop", "/readyz/loop", "/startupz/loop"].map { request(.get, $0, fields) }
         for request in try exampleRequests(adding: fields) + probes where request.method == .get {
@@ -49,7 +49,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     }
 
     @Test(arguments: foreign)
-    func `change nothing by HEAD either`(_ fields: [String: String]) {
+    func `a cross-site HEAD with side effects is denied`(_ fields: [String: String]) {
         #expect(isDenied(plan(.head, "/inbox/b?ack=auto", fields)))
         #expect(!isDenied(plan(.head, "/kv/a", fields)))
     }
@@ -61,7 +61,7 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
         browser.merging(["Referer": "http://n2.example:7070/ui/"]) { $1 },
         ["Origin": "http://ops.example", "Sec-Fetch-Site": "cross-site"],
     ])
-    func `are not those of programs, of the node's own pages or of allowed ones`(_ fields: [String: String]) {
+    func `non-browser, same-origin and allowed-origin requests are not denied`(_ fields: [String: String]) {
         var settings = settings
         settings.corsOrigins = ["http://ops.example"]
         let plan = HTTPAPI(settings: settings).plan(for: request(.get, "/leases/a/hold", fields))
@@ -69,8 +69,8 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     }
 }
 
-@Suite struct `Requests of unknown clients` {
-    @Test func `have no body parsed`() throws {
+@Suite struct `Unauthenticated requests` {
+    @Test func `body parsing is deferred for unauthenticated requests`() throws {
         var count = 0
         for var request in try exampleRequests() where !request.method.isSafe {
             request.body = Array("{".utf8)
@@ -83,12 +83,12 @@ private let browser = ["User-Agent": "Mozilla/5.0", "Accept-Language": "en"]
     }
 
     @Test(arguments: ["/auth/login", "/auth/bootstrap"])
-    func `have small bodies where that cannot wait`(_ target: String) {
+    func `login and bootstrap reject large bodies`(_ target: String) {
         let body = #"{"user":"zoe","password":"secret words"}"# + String(repeating: " ", count: 17_000)
         #expect(immediate(.post, target, body: body)?.code == "content_too_large")
     }
 
-    @Test func `may ask whether a node leads, but not which one does`() throws {
+    @Test func `HEAD /leader is public, but GET /leader is not`() throws {
         let route = try #require(api.planAndRoute(for: request(.head, "/leader")).route)
         #expect(HTTPAPI.isPublic(.head, route))
         #expect(!HTTPAPI.isPublic(.get, route) && !HTTPAPI.isPublic(.options, route))

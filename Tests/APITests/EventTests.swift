@@ -18,7 +18,7 @@ private struct Surprise: Error {}
         return events
     }
 
-    @Test func `are published for an hour unless said`() throws {
+    @Test func `an event's TTL defaults to one hour`() throws {
         guard
             case .publish("deploy", Array("v42".utf8), .seconds(3_600)) =
                 try ask(.post, "/events/deploy?scope=all", body: "v42").action
@@ -27,7 +27,7 @@ private struct Surprise: Error {}
         else { throw Surprise() }
     }
 
-    @Test func `are listed, or followed as lines or server-sent events`() throws {
+    @Test func `events can be listed, or streamed as NDJSON or server-sent events`() throws {
         let all = try ask(.get, "/events").action
         guard case .list(EventQuery(topic: nil, after: nil), limit: 1_000) = all else {
             Issue.record("\(all)")
@@ -55,20 +55,20 @@ private struct Surprise: Error {}
         (.post, "/events/t?fanout=3", "not_implemented"), (.post, "/events/%ff", "bad_request"),
         (.get, "/events?after=1", "bad_request"), (.get, "/events?max=0", "bad_request"),
         (.get, "/events/nonsense", "event_not_found"), (.get, "/events/1-18f2a-07", "event_not_found"),
-    ]) func `that make no sense are refused by name`(
+    ]) func `invalid event requests are rejected with the matching error code`(
         _ method: HTTP.Method, _ target: String, _ code: String
     ) {
         let response = immediate(method, target)
         #expect(response?.code == code, "\(target): \(response?.text ?? "taken")")
     }
 
-    @Test func `have 4 KiB of body`() throws {
+    @Test func `an event body is limited to 4 KiB`() throws {
         let body = String(repeating: "x", count: 4_096)
         _ = try ask(.post, "/events/t", body: body)
         #expect(immediate(.post, "/events/t", body: body + "x")?.code == "content_too_large")
     }
 
-    @Test func `carry the times of their publication`() throws {
+    @Test func `an event carries the logical timestamps of its publication`() throws {
         let stamp = Stamp(lamport: 7, hybrid: HybridTime(WallTime(milliseconds: 5), 3))
         var events = Gossip.EventGossip(localID: NodeID(1), process: 9, peers: [], seed: 1, at: .zero)
         var effects: [Gossip.EventGossip.Effect] = []

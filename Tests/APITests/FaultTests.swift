@@ -15,7 +15,7 @@ import Testing
         return plan
     }
 
-    @Test func `a link's fault says what is wrong, in one direction, and until when`() throws {
+    @Test func `a link fault is parsed with its effects, direction and TTL`() throws {
         let body = """
             {"drop":0.1,"delay_ms":{"min":20,"max":200,"dist":"pareto"},"duplicate":0.05,"reorder":0.2,
             "corrupt":0.0,"bandwidth_bps":0,"block":false,"ttl":"60s","seed":42}
@@ -42,7 +42,7 @@ import Testing
                 == .link(from: "a", to: "*", slow, hasSeed: false, ttl: .seconds(600)))
     }
 
-    @Test func `partitions, pauses and healing are understood`() throws {
+    @Test func `partition, pause, slow-disk and heal requests are parsed`() throws {
         #expect(
             try Self.fault(
                 .post, "/faults/partition?ttl=30s", #"{"groups":[["n1"],["n2","n3"]],"bridge":["n4"]}"#
@@ -76,7 +76,7 @@ import Testing
         (#"{"block":"yes"}"#, nil, "bad_json"), ("[]", nil, "bad_json"), ("", nil, "bad_json"),
         (#"{"drop":0.1,"drop":0.2}"#, nil, "bad_json"), (#"{"drop":"0.1"}"#, nil, "bad_json"),
     ])
-    func `a link's fault that makes no sense is refused, and what is wrong is named`(
+    func `an invalid link fault is rejected, naming the field`(
         body: String, field: String?, code: String
     ) throws {
         try expect(.put, "/faults/links/n1/n2?ttl=1s", body, field, code)
@@ -89,7 +89,9 @@ import Testing
         ("/faults/links/n1/n1?ttl=1s", "to", "invalid"),
         ("/faults/links/n1/n2?tll=1s", "tll", "unknown_parameter"),
     ])
-    func `no fault lasts for ever, or goes nowhere`(target: String, field: String, code: String) throws {
+    func `a link fault needs a valid TTL and two different nodes`(target: String, field: String, code: String)
+        throws
+    {
         try expect(.put, target, #"{"block":true}"#, field, code)
     }
 
@@ -97,7 +99,8 @@ import Testing
         (#"{"block":true,"ttl":"11m"}"#, "ttl", "invalid"), (#"{"block":true,"ttl":0}"#, "ttl", "invalid"),
         (#"{"block":true,"ttl":"later"}"#, "ttl", "bad_duration"),
     ])
-    func `nor does one whose end is in the body`(body: String, field: String, code: String) throws {
+    func `an invalid TTL in a link fault's body is rejected`(body: String, field: String, code: String) throws
+    {
         try expect(.put, "/faults/links/n1/n2", body, field, code)
     }
 
@@ -110,11 +113,11 @@ import Testing
         (#"{"from":["n1"],"to":["n2"],"groups":[["n3"]]}"#, "groups", "invalid"),
         (#"{"group":[["n1"]]}"#, "group", "unknown_parameter"), (#"{"groups":[[1]]}"#, nil, "bad_json"),
     ])
-    func `a partition that makes no sense is refused`(body: String, field: String?, code: String) throws {
+    func `an invalid partition is rejected`(body: String, field: String?, code: String) throws {
         try expect(.post, "/faults/partition?ttl=1s", body, field, code)
     }
 
-    @Test func `a partition of a million nodes is refused while it is read`() throws {
+    @Test func `a partition of 100,000 nodes is rejected during parsing`() throws {
         let names = (0..<100_000).map { "\"n\($0)\"" }.joined(separator: ",")
         try expect(.post, "/faults/partition?ttl=1s", "{\"groups\":[[\(names)]]}", "groups", "invalid")
         let groups = (0..<100_000).map { "[\"n\($0)\"]" }.joined(separator: ",")
@@ -125,11 +128,13 @@ import Testing
         ("/faults/nodes/n1/pause", "for", "invalid"), ("/faults/nodes/n1/pause?for=61s", "for", "invalid"),
         ("/faults/nodes/n1/pause?for=0", "for", "bad_duration"),
     ])
-    func `a pause has an end`(target: String, field: String, code: String) throws {
+    func `a pause needs a positive duration of at most 60 seconds`(
+        target: String, field: String, code: String
+    ) throws {
         try expect(.post, target, nil, field, code)
     }
 
-    @Test func `an end that is told twice is none`() throws {
+    @Test func `a TTL given in both the query and the body is rejected`() throws {
         try expect(
             .put, "/faults/links/n1/n2?ttl=1s", #"{"block":true,"ttl":"1s"}"#, "ttl", "bad_request")
     }
@@ -146,7 +151,7 @@ import Testing
         #expect(response.json["applied"]?.string == "no")
     }
 
-    @Test func `what was set is told, and who has it`() throws {
+    @Test func `the response describes the fault and which nodes applied it`() throws {
         let plan = try Self.fault(.put, "/faults/links/n1/n2?ttl=1s", #"{"drop":0.5,"delay_ms":7}"#)
         guard case .link(_, _, let effect, _, _) = plan.action else { throw Unexpected(.fault(plan)) }
         let item = FaultStatus.Item(
@@ -175,7 +180,7 @@ import Testing
         #expect(list["hits"]?["seen"]?.integer == 0)
     }
 
-    @Test func `are a part of the node's state, and of its health while they act`() throws {
+    @Test func `/state counts faults, and /health lists them only while they are active`() throws {
         let pause = FaultStatus.Item(
             id: "n1-3", kind: .pause("n2"), expires: WallTime(milliseconds: 0), remaining: .zero,
             hits: FaultHits()

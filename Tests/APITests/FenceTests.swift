@@ -16,7 +16,7 @@ import Testing
         return fences
     }
 
-    @Test func `name locks, and other things by their collection, in header and parameter`() throws {
+    @Test func `a fence names a lock, election or semaphore in a header or query parameter`() throws {
         let lock = Fence(LockID(.lock, "cron"), token: 17)
         #expect(try fences(.put, "/kv/a") == [])
         #expect(try fences(.put, "/kv/a?fence=cron:17") == [lock])
@@ -42,7 +42,7 @@ import Testing
         "", ",", "a", "a=", "=1", "a=x", "a=0", "a=-1", "a=1,", "a=1,,b=2", "a=18446744073709551616", "a:1",
         "queues/a=1", "a/b=1", "locks/a/b=1", "a%0=1", "a%00=1", "a%FF=1", "locks/=1",
     ])
-    func `that can't be read are refused by name, never ignored`(_ text: String) throws {
+    func `a malformed fence is rejected, naming the header or parameter`(_ text: String) throws {
         let header = try #require(immediate(.put, "/kv/a", ["Parley-Fence": text], body: "x"))
         #expect(header.status == 400 && header.json["header"]?.string == "Parley-Fence", "\(header.text)")
         let list = text.contains(":") ? "a=1" : text.replacing("=", with: ":").replacing("%", with: "%25")
@@ -50,7 +50,7 @@ import Testing
         #expect(parameter.status == 400 && parameter.json["parameter"]?.string == "fence", "\(list)")
     }
 
-    @Test func `are at most sixteen`() throws {
+    @Test func `a request may have at most 16 fences`() throws {
         func list(_ count: Int) -> String { (1...count).map { "a=\($0)" }.joined(separator: ",") }
         #expect(try fences(.put, "/kv/a", ["Parley-Fence": list(16)]).count == 16)
         #expect(immediate(.put, "/kv/a", ["Parley-Fence": list(17)], body: "x")?.status == 400)
@@ -66,7 +66,7 @@ import Testing
             (.post, "/queues/q/extend?receipt=1-1&visibility=5s", nil), (.delete, "/queues/q/messages", nil),
             (.delete, "/queues/q", nil),
         ] as [(HTTP.Method, String, String?)])
-    func `may be all that change keys and queues`(_ method: HTTP.Method, _ target: String, _ body: String?)
+    func `every key or queue write accepts a fence`(_ method: HTTP.Method, _ target: String, _ body: String?)
         throws
     {
         let wanted = [Fence(LockID(.lock, "l"), token: 3)]
@@ -75,7 +75,7 @@ import Testing
         #expect(try fences(method, target + query, body: body) == wanted)
     }
 
-    @Test func `are nothing else: where they would mean nothing they are refused`() throws {
+    @Test func `a fence is rejected on requests that do not support fencing`() throws {
         for (method, target) in [
             (.post, "/locks/a/acquire"), (.post, "/leases?ttl=5s"), (.post, "/messages/n1"),
             (.post, "/compact?keep=1"), (.post, "/requests/key:a/cancel"),
@@ -95,7 +95,7 @@ import Testing
         #expect(immediate(.get, "/kv/a?fence=l:3")?.code == "unknown_parameter")
     }
 
-    @Test func `are answered 412 once the lock has passed on`() throws {
+    @Test func `a fenced write returns 412 once the lock is released or has a new holder`() throws {
         var fixture = Fixture()
         let acquired = try fixture.answer(.post, "/locks/x%2Fy/acquire")
         let first = try #require(acquired.json["token"]?.integer)
@@ -116,7 +116,7 @@ import Testing
         #expect(try fixture.get("/kv/k")?.text == "1")
     }
 
-    @Test func `may be imports, each command of which is looked at`() throws {
+    @Test func `an import's commands are fenced, and a stale fence returns 412`() throws {
         guard
             case .importLines(let plan) = plan(
                 .post, "/kv", ["Parley-Fence": "l=3"], body: #"{"key":"a","value":"1"}"#)
@@ -149,7 +149,7 @@ import Testing
         plan(.post, "/kv", ["Parley-Fence": "l=3"], body: lines)
     }
 
-    @Test func `are part of what an idempotency key stands for`() throws {
+    @Test func `fences are part of the idempotency fingerprint`() throws {
         func fingerprint(_ fence: String?) throws -> UInt64? {
             var fields = ["Idempotency-Key": "k"]
             if let fence { fields["Parley-Fence"] = fence }

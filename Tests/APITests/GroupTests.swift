@@ -8,7 +8,7 @@ import Testing
 @Suite struct `Groups` {
     private func numbers(_ json: JSONValue?) -> [Int64?]? { json?.elements?.map(\.integer) }
 
-    @Test func `share partitions out among their members, who give up before others begin`() throws {
+    @Test func `a partition is assigned to a new member only after its old owner releases it`() throws {
         var fixture = Fixture()
         let made = try fixture.answer(.put, "/groups/g?partitions=4&strategy=sticky&revocation=10s")
         #expect(made.status == 201 && made.fieldText("Location") == "/groups/g")
@@ -48,7 +48,7 @@ import Testing
         #expect(try fixture.answer(.delete, "/groups/g").json["members"]?.integer == 1)
     }
 
-    @Test func `fence a member when a second process holds its name`() throws {
+    @Test func `a member is fenced off when a second process holds its name`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.put, "/groups/g?partitions=4")
         let first = try fixture.answer(.post, "/groups/g/join?worker=a&hold")
@@ -72,7 +72,7 @@ import Testing
         #expect(try fixture.answer(.post, "/groups/g/join?worker=b&lease=\(lease)").code == "not_a_member")
     }
 
-    @Test func `tell by name what is wrong, and change nothing then`() throws {
+    @Test func `failed group requests return specific error codes and change nothing`() throws {
         var fixture = Fixture()
         for target in ["join?worker=a", "sync?worker=a&generation=1", "leave?worker=a"] {
             #expect(try fixture.answer(.post, "/groups/g/\(target)").code == "group_not_found")
@@ -99,14 +99,14 @@ import Testing
         "POST /groups/g/sync?worker=a", "POST /groups/g/sync?worker=a&generation=x",
         "GET /groups/g/assignment?worker=a&wait=1s", "GET /groups/g/check?partition=1",
         "GET /groups/g/check?token=1",
-    ]) func `are refused at once what makes no sense`(line: String) throws {
+    ]) func `invalid group parameters are rejected immediately with 400`(line: String) throws {
         let parts = line.split(separator: " ").map(String.init)
         let method = try #require(HTTP.Method.allCases.first { $0.name.description == parts[0] })
         let answer = try #require(immediate(method, parts[1]), "\(line)")
         #expect(answer.status == 400 && answer.json["parameter"]?.string != nil, "\(answer.text)")
     }
 
-    @Test func `tell the members that are held what they own`() throws {
+    @Test func `a member with a held connection is sent its partition assignment`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.put, "/groups/g?partitions=2")
         let plan = try write(.post, "/groups/g/join?worker=a&hold")

@@ -7,7 +7,7 @@ import Primitives
 import Store
 import Testing
 
-@Suite struct `Guards and leases of transactions` {
+@Suite struct `Transaction guards and leases` {
     private func transaction(_ body: String) throws -> Transaction {
         switch plan(.post, "/txn", body: body) {
         case .write(let plan):
@@ -21,7 +21,7 @@ import Testing
         throw Unexpected(plan(.post, "/txn", body: body))
     }
 
-    @Test func `are understood in each form`() throws {
+    @Test func `every form of lock guard, lease guard and leased put is parsed`() throws {
         let body = #"""
             {"if":[{"lock":"cron","token":17},{"token":{"ne":3},"election":"e"},{"semaphore":"s","token":{"eq":9}},
                    {"key":"a","lease":"web"},{"key_b64":"/w==","lease":{"ne":""}},{"lease":"web","exists":true},
@@ -74,7 +74,7 @@ import Testing
             (#"{"prefix":"a","lease":"x"}"#, "if[0].key"),
             (#"{"key":"a","lease":"x","value":"1"}"#, "if[0]"),
         ] as [(String, String)])
-    func `that make no sense are refused with the place`(_ condition: String, _ field: String) throws {
+    func `an invalid guard is rejected with its field path`(_ condition: String, _ field: String) throws {
         let response = try #require(immediate(.post, "/txn", body: #"{"if":[\#(condition)],"then":[]}"#))
         #expect(response.status == 422 && response.code == "invalid", "\(response.text)")
         #expect(response.json["errors"]?[0]?["field"]?.string == field, "\(response.text)")
@@ -87,14 +87,16 @@ import Testing
             (#""ttl":"5s","ttl_ms":5000"#, "then[0].put"), (#""ttl":"5s","lease":"l""#, "then[0].put"),
             (#""lease":"l","keep_lease":true"#, "then[0].put"), (#""lease":"""#, "then[0].put.lease"),
         ] as [(String, String)])
-    func `of keys that make no sense are refused with the place`(_ members: String, _ field: String) throws {
+    func `invalid lease options on a put are rejected with their field path`(
+        _ members: String, _ field: String
+    ) throws {
         let body = #"{"then":[{"put":{"key":"a","value":"1",\#(members)}}]}"#
         let response = try #require(immediate(.post, "/txn", body: body))
         #expect(response.status == 422 && response.code == "invalid", "\(response.text)")
         #expect(response.json["errors"]?[0]?["field"]?.string == field, "\(response.text)")
     }
 
-    @Test func `of keys that are too long for one are refused, also by themselves`() {
+    @Test func `a key too long for a lease is rejected in a transaction and in a plain PUT`() {
         // The limit for leased keys only matters when the API allows keys up to the store's maximum length.
         var wide = settings
         wide.limits.keyBytes = Store.Limits.keyBytes
@@ -114,7 +116,7 @@ import Testing
         #expect(code(request(.put, "/kv/\(key.dropLast())?ttl=5s", body: "1")) == nil)
     }
 
-    @Test func `tell what was found where they fail`() throws {
+    @Test func `failed guards report the actual values`() throws {
         var fixture = Fixture()
         let token = try #require(
             try fixture.answer(.post, "/locks/l/acquire?ttl=60s").json["token"]?.integer)
@@ -147,7 +149,7 @@ import Testing
         #expect(try fixture.get("/kv/n")?.fieldText("Parley-Lease") == lease)
     }
 
-    @Test func `refuse all of a transaction for one lease that is not there`() throws {
+    @Test func `one missing lease rejects the whole transaction`() throws {
         var fixture = Fixture()
         let body =
             #"{"then":[{"put":{"key":"a","value":"1"}},{"put":{"key":"b","value":"1","lease":"none"}}]}"#
@@ -157,7 +159,7 @@ import Testing
         #expect(try fixture.get("/kv/a")?.status == 404)
     }
 
-    @Test func `a lease tells what is held under it`() throws {
+    @Test func `a lease lists the locks and elections held under it`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=web")
         #expect(try fixture.get("/leases/web")?.json["locks"]?.elements?.isEmpty == true)

@@ -18,7 +18,7 @@ import Testing
         "consistency=stale", "max_lag=", "op=incr", "by=",
     ]
 
-    @Test func `never stop the process`() {
+    @Test func `random malformed requests never crash the process`() {
         var random = SeededRandom(seed: 7)
         func word() -> String { Self.pieces[Int(random.next(below: UInt64(Self.pieces.count)))] }
         func text(_ maximum: UInt64) -> String {
@@ -51,7 +51,7 @@ import Testing
         }
     }
 
-    @Test func `can't be cursors of other positions than a list has`() throws {
+    @Test func `cursors with forged revisions and positions are handled safely`() throws {
         // A cursor is a version, a fingerprint, a revision and a position. Forge all but the fingerprint.
         var fixture = Fixture()
         for number in 0..<20 { fixture.put("a\(number)", "v") }

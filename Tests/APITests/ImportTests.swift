@@ -50,7 +50,7 @@ extension ImportPlan {
         return api.render(import: done, context: fixture.context)
     }
 
-    @Test func `tell each line's revision, and count at the end`() throws {
+    @Test func `an import reports each line's revision and ends with a summary`() throws {
         var fixture = Fixture()
         let body = """
             {"key":"a","value":"one"}
@@ -74,7 +74,7 @@ extension ImportPlan {
         #expect(!response.text.contains("\"error\""))
     }
 
-    @Test func `take back what a list gave as lines`() throws {
+    @Test func `an NDJSON listing round-trips through import`() throws {
         var one = Fixture()
         for (key, value) in [("a", "1"), ("b\n\"", "2"), ("ä", "")] { one.put(key, value) }
         one.apply(.put(key: [0xfe], value: [0xff], guard: nil, returnPrevious: false))
@@ -88,7 +88,7 @@ extension ImportPlan {
         #expect(items.map { $0["value"] } == copies.map { $0["value"] })
     }
 
-    @Test func `keep content types and what is left of a time to live`() throws {
+    @Test func `an import preserves content types and remaining TTLs`() throws {
         var one = Fixture()
         let body = #"""
             {"key":"a","value":"{}","content_type":"application/json"}
@@ -104,7 +104,7 @@ extension ImportPlan {
         #expect(one.keyspace.lease(lease)?.settings.timeToLive == 2500)
     }
 
-    @Test func `carry on after lines that are bad`() throws {
+    @Test func `an import continues after invalid lines`() throws {
         var fixture = Fixture()
         let body = [
             #"{"key":"a","value":"1"}"#, #"{"key":"b"}"#, #"{"value":"1"}"#, #"nonsense"#,
@@ -128,7 +128,7 @@ extension ImportPlan {
         #expect(fixture.keyspace.count == 2)
     }
 
-    @Test func `with nothing to import are refused`() throws {
+    @Test func `an import with no valid lines is rejected`() throws {
         #expect(immediate(.post, "/kv", body: "")?.code == "bad_request")
         #expect(immediate(.post, "/kv", body: "\n \n")?.code == "bad_request")
         let response = try #require(immediate(.post, "/kv", body: "x\n{}\n"))
@@ -137,7 +137,7 @@ extension ImportPlan {
         #expect(response.json["errors"]?[1]?["field"]?.string == "line 2")
     }
 
-    @Test func `come in commands of up to 128 lines and one mebibyte, in order, without repeated keys`()
+    @Test func `lines are batched in order, up to 128 lines or 1 MiB, with no key twice in a batch`()
         throws
     {
         let many = (1...300).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n")
@@ -150,7 +150,7 @@ extension ImportPlan {
         #expect(try planned(repeated).commands.map(\.lines) == [[1, 2], [3], [4]])
     }
 
-    @Test func `with mode=create leave alone what is there`() throws {
+    @Test func `mode=create does not overwrite existing keys`() throws {
         var fixture = Fixture()
         fixture.put("a", "old")
         let plan = try planned(
@@ -162,7 +162,7 @@ extension ImportPlan {
         #expect(immediate(.post, "/kv?mode=replace", body: "x")?.code == "bad_request")
     }
 
-    @Test func `with an idempotency key are carried out once`() throws {
+    @Test func `an import with an idempotency key is applied once`() throws {
         var fixture = Fixture()
         let lines = (1...200).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n")
         func keyed(_ body: String) throws -> ImportPlan {
@@ -182,7 +182,7 @@ extension ImportPlan {
         #expect(other.status == 422 && other.code == "idempotency_key_reused")
     }
 
-    @Test func `tell what became of commands that failed`() throws {
+    @Test func `an import reports the outcome of failed commands`() throws {
         var fixture = Fixture()
         let body = (1...200).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n")
         let plan = try planned(body)
@@ -197,7 +197,7 @@ extension ImportPlan {
         #expect(none.code == "no_leader")
     }
 
-    @Test func `send nothing after a command that failed, and report the remaining lines`() throws {
+    @Test func `an import stops after a failed command and reports the remaining lines`() throws {
         var fixture = Fixture()
         let plan = try planned((1...2000).map { #"{"key":"k\#($0)","value":"v"}"# }.joined(separator: "\n"))
         let first = BatchOutcome.outcome(fixture.apply(plan.commands[0].operation))
@@ -207,7 +207,7 @@ extension ImportPlan {
         #expect(lines.last?["failed"]?.integer == 1872)
     }
 
-    @Test func `are parsed in steps, and reported in the order of the lines`() throws {
+    @Test func `an import is parsed incrementally and reported in line order`() throws {
         var fixture = Fixture()
         let isGood = { (line: Int) in line > 3000 && line % 700 == 0 }
         let body = (1...6000).map { isGood($0) ? #"{"key":"k\#($0)","value":"v"}"# : "x" }
@@ -219,14 +219,14 @@ extension ImportPlan {
         #expect(lines.map { $0["error"] == nil } == (1...6000).map(isGood))
     }
 
-    @Test func `with many lines and no valid one are refused like short ones`() throws {
+    @Test func `a long import with no valid lines is rejected like a short one`() throws {
         var fixture = Fixture()
         let invalid = carryOut(try planned(String(repeating: "x\n", count: 2000)), &fixture)
         #expect(invalid.status == 422 && invalid.json["errors"]?.elements?.count == 10)
         #expect(carryOut(try planned(String(repeating: "\n", count: 2000)), &fixture).code == "bad_request")
     }
 
-    @Test func `list a bounded number of failed lines`() throws {
+    @Test func `an import lists a bounded number of failed lines`() throws {
         var fixture = Fixture()
         let body = String(repeating: "{}\n", count: 100_005) + #"{"key":"a","value":"1"}"#
         let lines = carryOut(try planned(body), &fixture).body.split(separator: 10)

@@ -39,7 +39,7 @@ import Testing
         return String(text[start.upperBound...].dropLast(2))
     }
 
-    @Test func `hand out parts, and tell what came of all`() throws {
+    @Test func `a job hands out its parts and reports the combined result`() throws {
         var fixture = Fixture()
         let begun = try begin(&fixture, #"{"split":{"range":[0,250],"size":100},"combine":"sum"}"#)
         #expect(begun.status == 201 && begun.json["parts"]?.integer == 3)
@@ -83,7 +83,7 @@ import Testing
         }
     }
 
-    @Test func `add numbers without rounding`() throws {
+    @Test func `sum adds numbers without rounding`() throws {
         #expect(try result("sum", ["1", "2", "3"]) == "6")
         #expect(try result("sum", ["0.1", "0.2"]) == "0.3")
         #expect(try result("sum", ["9223372036854775807", "9223372036854775807"]) == "18446744073709551614")
@@ -94,7 +94,7 @@ import Testing
         #expect(try result("sum", ["1e20", "1"]) == "100000000000000000001")
     }
 
-    @Test func `find the least and the greatest number, as it was sent`() throws {
+    @Test func `min and max return the number exactly as it was sent`() throws {
         let numbers = ["3", "-2.50", "1e1", "-2.5", "10", "0"]
         #expect(try result("min", numbers) == "-2.50")
         #expect(try result("max", numbers) == "1e1")
@@ -102,7 +102,7 @@ import Testing
         #expect(try result("min", ["-0.001", "-0.01", "0"]) == "-0.01")
     }
 
-    @Test func `count, join, merge, elect and list`() throws {
+    @Test func `count, concat, merge, vote and none combine part results`() throws {
         #expect(try result("count", ["1", "null", "false", #""x""#]) == "3")
         #expect(try result("concat", ["[1,2]", "[ ]", "[ 3 ]"], order: [2, 0, 1]) == "[1,2, 3 ]")
         #expect(try result("concat", [#""a\n""#, #""é""#], order: [1, 0]) == #""a\né""#)
@@ -114,7 +114,7 @@ import Testing
         #expect(try result("none", ["1", #"{"a": 2}"#, "null"]) == #"[1,{"a": 2},null]"#)
     }
 
-    @Test func `are completed when their quorum is, and failed or called off otherwise`() throws {
+    @Test func `a job completes on reaching its quorum, and otherwise fails or is cancelled`() throws {
         var fixture = Fixture()
         let begun = try begin(&fixture, #"{"parts":["a","b","c"],"quorum":"majority","max_attempts":1}"#)
         let id = try #require(begun.json["id"]?.string)
@@ -154,7 +154,7 @@ import Testing
         (#"{"parts":[1],"max_attempts":0}"#, "max_attempts"),
         (#"{"parts":[1],"timeout_ms":0}"#, "timeout_ms"),
     ])
-    func `that make no sense are refused, and the field is named`(_ body: String, _ field: String) throws {
+    func `an invalid job is rejected, naming the field`(_ body: String, _ field: String) throws {
         let plan = api.plan(for: request(.post, "/jobs", body: body))
         guard case .response(let response) = plan else {
             Issue.record("accepted: \(body)")
@@ -164,7 +164,7 @@ import Testing
         #expect(response.json["errors"]?.elements?.first?["field"]?.string == field)
     }
 
-    @Test func `refuse what is no part, no token and no JSON`() throws {
+    @Test func `malformed job IDs, part numbers, tokens and JSON bodies are rejected`() throws {
         for (target, body, code) in [
             ("/jobs/7/parts/0?token=1", "1", "bad_request"),
             ("/jobs/j-7/parts/x?token=1", "1", "bad_request"),

@@ -8,7 +8,7 @@ import Testing
 @Suite struct `Leases` {
     var fixture = Fixture()
 
-    @Test mutating func `are granted, told and found again`() throws {
+    @Test mutating func `a granted lease is returned with its settings and can be read back`() throws {
         fixture.put("k", "1")
         let response = try fixture.answer(
             .post, "/leases?ttl=30s&id=web%201/%C3%A9&name=n&meta=m&on_expire=release&lock_delay=2s")
@@ -26,7 +26,7 @@ import Testing
         #expect(shown.json["keys"] == nil)
     }
 
-    @Test mutating func `without an id are given one, and plain ones tell only what they have`() throws {
+    @Test mutating func `a lease without an ID is assigned one, and unset fields are omitted`() throws {
         let response = try fixture.answer(.post, "/leases?ttl=1")
         #expect(response.json["id"]?.string == "l-1")
         #expect(
@@ -34,7 +34,8 @@ import Testing
                 == ["id", "ttl_ms", "expires_in_ms", "granted_revision", "granted_at"])
     }
 
-    @Test(arguments: ["1s", "1000ms", "24h", "86400", "5m"]) func `last from a second to a day`(
+    @Test(arguments: ["1s", "1000ms", "24h", "86400", "5m"])
+    func `TTLs from one second to one day are accepted`(
         _ text: String
     ) throws {
         let plan = try write(.post, "/leases?ttl=\(text)")
@@ -56,14 +57,16 @@ import Testing
         ("ttl=5s&lock_delay=100h", "bad_duration"), ("ttl=5s&on_disconnect=revoke", "bad_request"),
         ("ttl=5s&hold&on_disconnect=stay", "bad_request"), ("ttl=5s&holt", "unknown_parameter"),
         ("ttl=5s&ttl=6s", "bad_request"),
-    ]) func `that can't be meant are refused by name`(_ query: String, _ code: String) throws {
+    ]) func `invalid grant parameters are rejected with the matching error code`(
+        _ query: String, _ code: String
+    ) throws {
         let response = try #require(immediate(.post, "/leases?\(query)"))
         #expect(response.status == 400)
         #expect(response.code == code, "\(response.text)")
         #expect(response.json["applied"]?.string == "no")
     }
 
-    @Test func `have ids and texts of bounded length`() throws {
+    @Test func `a lease's ID, name and metadata are limited in length`() throws {
         let id = String(repeating: "x", count: 101)
         #expect(immediate(.post, "/leases?ttl=5s&id=\(id)")?.status == 400)
         #expect(immediate(.post, "/leases?ttl=5s&id=\(id.dropLast())") == nil)
@@ -74,14 +77,14 @@ import Testing
         #expect(immediate(.post, "/leases?ttl=5s&meta=\(meta.dropLast())") == nil)
     }
 
-    @Test mutating func `with an id that is taken are refused`() throws {
+    @Test mutating func `granting a lease with an existing ID is rejected`() throws {
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=a")
         let response = try fixture.answer(.post, "/leases?ttl=5s&id=a")
         #expect(response.status == 409 && response.code == "already_exists")
         #expect(response.json["lease"]?.string == "a" && response.json["applied"]?.string == "no")
     }
 
-    @Test mutating func `are renewed, for another time if wanted`() throws {
+    @Test mutating func `a lease can be renewed, optionally with a new TTL`() throws {
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=a")
         let again = try fixture.answer(.post, "/leases/a/renew")
         #expect(again.status == 200 && again.json["remaining_ms"]?.integer == 5_000)
@@ -94,7 +97,9 @@ import Testing
     @Test(arguments: [
         (HTTP.Method.post, "/leases/a%20b/renew"), (.delete, "/leases/a%20b"), (.get, "/leases/a%20b/hold"),
         (.put, "/kv/k?lease=a%20b"),
-    ]) mutating func `that are not there are not found`(_ method: HTTP.Method, _ target: String) throws {
+    ]) mutating func `requests for a missing lease return lease_not_found`(
+        _ method: HTTP.Method, _ target: String
+    ) throws {
         let response = try fixture.answer(method, target, body: method == .put ? "x" : nil)
         #expect(response.status == 404 && response.code == "lease_not_found")
         #expect(response.json["lease"]?.string == "a b" && response.json["applied"]?.string == "no")
@@ -102,7 +107,7 @@ import Testing
         #expect(try fixture.get("/leases/a%20b")?.code == "lease_not_found")
     }
 
-    @Test mutating func `are revoked with their keys`() throws {
+    @Test mutating func `revoking a lease deletes its keys`() throws {
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=a")
         for key in ["x", "y"] { _ = try fixture.answer(.put, "/kv/\(key)?lease=a", body: "1") }
         let shown = try #require(try fixture.get("/leases/a?keys"))
@@ -114,14 +119,14 @@ import Testing
         #expect(try fixture.get("/kv/x")?.status == 404)
     }
 
-    @Test mutating func `show keys that are no text as base 64`() throws {
+    @Test mutating func `a lease lists non-UTF-8 keys as base64`() throws {
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=a")
         _ = try fixture.answer(.put, "/kv/%FF?lease=a", body: "1")
         let shown = try #require(try fixture.get("/leases/a?keys"))
         #expect(shown.json["keys"]?.elements?.first?["key_b64"]?.string == "/w==")
     }
 
-    @Test mutating func `are listed page by page, with what is left of them`() throws {
+    @Test mutating func `leases are listed in pages with their remaining TTL`() throws {
         for id in ["c", "a", "b"] { _ = try fixture.answer(.post, "/leases?ttl=5s&id=\(id)") }
         let first = try #require(try fixture.get("/leases?limit=2"))
         #expect(first.json["items"]?.elements?.compactMap { $0["id"]?.string } == ["a", "b"])
@@ -148,7 +153,7 @@ import Testing
         #expect(try !read("/kv/a").target.showsTimers)
     }
 
-    @Test func `are held when that is asked for`() throws {
+    @Test func `a held lease is revoked on disconnect only with on_disconnect=revoke`() throws {
         #expect(try write(.post, "/leases?ttl=5s&hold").hold?.revokesOnDisconnect == false)
         #expect(
             try write(.post, "/leases?ttl=5s&hold&on_disconnect=expire").hold?.revokesOnDisconnect == false)
@@ -158,7 +163,7 @@ import Testing
         #expect(try write(.get, "/leases/a/hold?on_disconnect=revoke").hold?.revokesOnDisconnect == true)
     }
 
-    @Test mutating func `that are held are told in whole lines, and only to those who want a body`() throws {
+    @Test mutating func `a hold response is always one JSON line, and HEAD does not hold the lease`() throws {
         let response = try fixture.answer(
             .post, "/leases?ttl=5s&hold&id=a&pretty", ["Prefer": "return=minimal"])
         #expect(response.status == 201 && response.lines.count == 1)
@@ -170,7 +175,7 @@ import Testing
         #expect(plan.hold == nil)
     }
 
-    @Test mutating func `that are held are told line by line`() throws {
+    @Test mutating func `a held lease streams renewals, errors and shutdown as NDJSON lines`() throws {
         let head = api.renderHold(try fixture.answer(.post, "/leases?ttl=5s&hold&id=a"))
         #expect(head.status == 201 && head.fieldText("Content-Type") == "application/x-ndjson")
         #expect(head.fieldText("X-Accel-Buffering") == "no" && head.lines.count == 1)
@@ -186,10 +191,10 @@ import Testing
     }
 }
 
-@Suite struct `Keys under leases` {
+@Suite struct `Leased keys` {
     var fixture = Fixture()
 
-    @Test mutating func `tell their lease wherever they are told`() throws {
+    @Test mutating func `a key's lease appears in put, get, list and prev responses`() throws {
         _ = try fixture.answer(.post, "/leases?ttl=5s&id=web1")
         let put = try fixture.answer(.put, "/kv/k?lease=web1", body: "up")
         #expect(put.status == 201 && put.json["lease"]?.string == "web1")
@@ -203,7 +208,7 @@ import Testing
         #expect(try fixture.get("/kv/k")?.fieldText("Parley-Lease") == nil)
     }
 
-    @Test mutating func `may keep it, or have one of their own`() throws {
+    @Test mutating func `a key can have a private lease, and keep_lease preserves it`() throws {
         let own = try fixture.answer(.put, "/kv/k?ttl=60s", body: "1")
         let id = try #require(own.json["lease"]?.string)
         #expect(try fixture.get("/leases/\(id)")?.json["private"]?.bool == true)
@@ -213,7 +218,7 @@ import Testing
         #expect(try fixture.answer(.put, "/kv/k?keep_lease=false", body: "4").status == 200)
     }
 
-    @Test mutating func `keep to conditions`() throws {
+    @Test mutating func `a put with a TTL honors preconditions`() throws {
         let first = try fixture.answer(.put, "/kv/k?ttl=60s&if_absent", body: "1")
         #expect(first.status == 201)
         let second = try fixture.answer(.put, "/kv/k?ttl=60s", ["If-None-Match": "*"], body: "2")
@@ -222,12 +227,12 @@ import Testing
     }
 
     @Test(arguments: ["ttl=5s&lease=a", "ttl=5s&keep_lease", "lease=a&keep_lease", "ttl=0", "ttl=25h"])
-    func `with two leases, or none that there can be, are refused`(_ query: String) throws {
+    func `a put with conflicting lease options or an invalid TTL is rejected`(_ query: String) throws {
         let response = try #require(immediate(.put, "/kv/k?\(query)", body: "x"))
         #expect(response.status == 400)
     }
 
-    @Test mutating func `are refused by name when there is no room`() throws {
+    @Test mutating func `a leased put returns quota_exceeded when the store is full`() throws {
         let plan = try write(.put, "/kv/k?ttl=5s", body: "x")
         let response = api.render(
             write: plan, outcome: .rejected(.coordination(.full)), context: fixture.context)

@@ -37,11 +37,11 @@ import Testing
         ("/kv?since=6&sort=value", ["a/1", "c"]), ("/kv?rev=3", ["a/1", "a/2"]),
         ("/kv?prefix=a/&delimiter=/", ["a/1", "a/2"]),
     ])
-    func `choose and order`(_ target: String, _ expected: [String]) throws {
+    func `query parameters filter and order the listed keys`(_ target: String, _ expected: [String]) throws {
         #expect(try keys(target) == expected)
     }
 
-    @Test func `show items whole, as keys, or only their number`() throws {
+    @Test func `a list returns full items, keys only, or a count`() throws {
         let whole = try #require(try fixture.get("/kv?prefix=b"))
         #expect(
             whole.text
@@ -57,7 +57,7 @@ import Testing
         #expect(try fixture.get("/kv?count&rev=3")?.text == #"{"revision":3,"count":2}"# + "\n")
     }
 
-    @Test func `fold by a delimiter`() throws {
+    @Test func `a delimiter groups keys into common prefixes`() throws {
         let response = try #require(try fixture.get("/kv?delimiter=/"))
         #expect(response.json["items"]?.elements?.compactMap { $0["key"]?.string } == ["b", "c"])
         #expect(response.json["common_prefixes"]?.elements?.compactMap(\.string) == ["a/"])
@@ -72,7 +72,7 @@ import Testing
     @Test(arguments: [
         "", "&order=desc", "&sort=value", "&sort=revision&order=desc", "&since=3", "&keys", "&delimiter=/",
     ])
-    func `come in pages that all show one revision`(_ query: String) throws {
+    func `all pages of a list show the same revision`(_ query: String) throws {
         var fixture = fixture
         let whole = try #require(try fixture.get("/kv?limit=100\(query)"))
         let expected = whole.json["items"]?.elements ?? []
@@ -94,7 +94,7 @@ import Testing
         #expect(items == expected.compactMap { $0["key"]?.string })
     }
 
-    @Test func `refuse cursors of other lists and cursors that are none`() throws {
+    @Test func `malformed cursors and cursors from other queries are rejected`() throws {
         let first = try #require(try fixture.get("/kv?prefix=a/&limit=1"))
         let cursor = try #require(first.json["next"]?.string)
         #expect(immediate(.get, "/kv?prefix=a/&limit=3&keys&cursor=\(cursor)") == nil)
@@ -117,7 +117,7 @@ import Testing
         ("/kv?prefix=b&wait=9s&after=5", false), ("/kv?prefix=b&wait=9s&after=6", true),
         ("/kv?wait=9s&after=0", false),
     ])
-    func `wait for news in their range`(_ target: String, _ waits: Bool) throws {
+    func `a list long poll waits for a change in its range`(_ target: String, _ waits: Bool) throws {
         #expect((try fixture.get(target) == nil) == waits)
         #expect(try fixture.get(target, isFinal: true)?.status == (waits ? 304 : 200))
         var fixture = fixture
@@ -126,13 +126,13 @@ import Testing
         #expect(try fixture.get(target)?.status == 200)
     }
 
-    @Test func `that wait on a forgotten past are answered at once`() throws {
+    @Test func `a long poll after a compacted revision returns immediately`() throws {
         var fixture = fixture
         fixture.apply(.compact(Revision(8)))
         #expect(try fixture.get("/kv?prefix=zz&wait=9s&after=3")?.status == 200)
     }
 
-    @Test func `come as lines, all of them, from one state`() throws {
+    @Test func `an NDJSON list streams all keys from a single revision`() throws {
         var fixture = fixture
         for number in 100..<400 { fixture.put("many/\(number)", "value \(number)") }
         let fields = ["Accept": "application/x-ndjson"]
@@ -171,7 +171,7 @@ import Testing
         "/kv?limit=50", "/kv?order=desc", "/kv?sort=value", "/kv?delimiter=/", "/kv/a?history",
         "/diff?from=1",
     ])
-    func `end early at the byte limit, and the next pages have the rest`(_ target: String) throws {
+    func `a page ends early at the byte limit, and later pages have the rest`(_ target: String) throws {
         var fixture = Fixture()
         for key in ["a", "a", "a", "b/1", "c", "d/1", "e"] { fixture.put(key, key + "-value") }
         var small = settings
@@ -199,7 +199,7 @@ import Testing
         }
     }
 
-    @Test func `in another order than the keys' are bounded`() throws {
+    @Test func `a list not sorted by key is limited in size`() throws {
         var small = settings
         small.limits.sortedCount = 3
         let api = HTTPAPI(settings: small)
@@ -216,7 +216,7 @@ import Testing
     @Test(arguments: [
         "/kv", "/kv?limit=2", "/kv?order=desc", "/kv?sort=value", "/kv/a?history", "/diff?from=1",
     ])
-    func `of large values are not made while others wait`(_ target: String) throws {
+    func `a response with large values is rendered off the event loop`(_ target: String) throws {
         var fixture = Fixture()
         let value = String(repeating: "v", count: 400_000)
         for key in ["a", "a", "b", "c"] { fixture.put(key, value) }

@@ -15,11 +15,11 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
     return watch
 }
 
-@Suite struct `A watch of a lock or an election` {
+@Suite struct `Lock and election watches` {
     private let lock = LockView(LockID(.lock, "a/b"), limit: 100, format: .lines)
     private let election = LockView(LockID(.election, "e"), limit: 100, format: .lines)
 
-    @Test func `says what it is of, in which form, and how long it goes on`() throws {
+    @Test func `a watch request is parsed into its target, format and limits`() throws {
         let open = try watch("/locks/a%2Fb/watch")
         #expect(open.view == lock && open.maxItems == nil && open.wait == nil)
         #expect(try watch("/elections/e/watch").view == election)
@@ -32,7 +32,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(try watch("/locks/x/watch?wait=25h").wait == .seconds(86_400))
     }
 
-    @Test func `begins behind a linearizable point, as every read does`() throws {
+    @Test func `a watch starts from a linearizable read by default`() throws {
         #expect(try read("/locks/x/watch").freshness.level == .linearizable)
         let stale = try read("/elections/x/watch?max_lag=2s&min_revision=9").freshness
         #expect(stale.level == .stale(maxLag: .seconds(2), orLinearizable: false))
@@ -46,11 +46,12 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         ("/elections/\(String(repeating: "x", count: 256))/watch", "bad_request"),
         ("/semaphores/s/watch", "no_such_route"),
     ])
-    func `is refused by name if it makes no sense`(_ target: String, _ code: String) {
+    func `an invalid watch request is rejected with the matching error code`(_ target: String, _ code: String)
+    {
         #expect(immediate(.get, target)?.code == code)
     }
 
-    @Test func `begins with the head of a stream, and is no more than that for HEAD`() throws {
+    @Test func `a watch starts with stream headers, and HEAD returns only the headers`() throws {
         let fixture = Fixture()
         let lines = try #require(try fixture.get("/locks/x/watch"))
         #expect(lines.status == 200 && lines.body.isEmpty)
@@ -62,7 +63,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(head.status == 200 && head.body.isEmpty)
     }
 
-    @Test func `has lines that say what a read says, but for what is left of timers`() throws {
+    @Test func `a watch line matches the GET response except for remaining times`() throws {
         var fixture = Fixture()
         func lines() throws -> (lock: JSONValue, election: JSONValue) {
             (
@@ -95,7 +96,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(try lines().election == none.election)
     }
 
-    @Test func `lists as many who wait as it was asked to`() throws {
+    @Test func `limit caps the number of waiters listed`() throws {
         var fixture = Fixture()
         for owner in ["a", "b", "c", "d"] {
             let request = LockRequest(LockID(.lock, "x"), owner: owner, wait: 9)
@@ -107,7 +108,7 @@ private func watch(_ target: String, _ fields: [String: String] = [:]) throws ->
         #expect(line["queue_length"]?.integer == 3)
     }
 
-    @Test func `has pieces of either form`() throws {
+    @Test func `changes, bookmarks and shutdown are encoded as NDJSON or server-sent events`() throws {
         let fixture = Fixture()
         let wall = WallTime(milliseconds: 1)
         func text(_ piece: [UInt8]) -> String { String(decoding: piece, as: UTF8.self) }

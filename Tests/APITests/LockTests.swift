@@ -7,12 +7,12 @@ import Primitives
 import Store
 import Testing
 
-@Suite struct `Locks and the like` {
+@Suite struct `Locks, elections and semaphores` {
     private func command(_ method: HTTP.Method, _ target: String) throws -> Store.Operation {
         try write(method, target).operation(at: .zero)
     }
 
-    @Test func `are asked for in each way`() throws {
+    @Test func `each form of lock request is parsed into its command`() throws {
         let lock = LockID(.lock, "a/b é")
         let path = "/locks/a%2Fb%20%C3%A9"
         #expect(
@@ -64,11 +64,13 @@ import Testing
         ("/locks/a/acquire?owner=\(String(repeating: "x", count: 256))", "bad_request"),
         ("/elections/e/campaign?candidate=a&value=\(String(repeating: "x", count: 4097))", "bad_request"),
     ])
-    func `are refused by name if they make no sense`(_ target: String, _ code: String) throws {
+    func `invalid lock requests are rejected with the matching error code`(_ target: String, _ code: String)
+        throws
+    {
         #expect(try #require(immediate(.post, target)).code == code)
     }
 
-    @Test func `tell who holds a lock, who waits, and that a token is stale`() throws {
+    @Test func `responses report a lock's holder, its waiters and stale tokens`() throws {
         var fixture = Fixture()
         let granted = try fixture.answer(.post, "/locks/x/acquire?owner=a&ttl=60s")
         #expect(granted.status == 200)
@@ -102,7 +104,7 @@ import Testing
         #expect(try fixture.get("/locks/x")?.json["held"]?.bool == false)
     }
 
-    @Test func `are listed page by page`() throws {
+    @Test func `locks are listed in pages`() throws {
         var fixture = Fixture()
         for name in ["a1", "a2", "a3", "b1"] { _ = try fixture.answer(.post, "/locks/\(name)/acquire") }
         let first = try #require(try fixture.get("/locks?prefix=a&limit=2"))
@@ -115,7 +117,7 @@ import Testing
         #expect(immediate(.get, "/locks?prefix=b&cursor=\(next)")?.code == "bad_request")
     }
 
-    @Test func `elect one, who tells a value`() throws {
+    @Test func `an election has one leader, which can proclaim a value and resign`() throws {
         var fixture = Fixture()
         #expect(try fixture.get("/elections/e")?.code == "no_leader_elected")
         let won = try fixture.answer(.post, "/elections/e/campaign?candidate=a&value=v1")
@@ -131,7 +133,7 @@ import Testing
         #expect(try fixture.answer(.post, "/elections/e/resign?token=\(token)").status == 200)
     }
 
-    @Test func `count the permits of a semaphore`() throws {
+    @Test func `a semaphore tracks held and available permits`() throws {
         var fixture = Fixture()
         #expect(try fixture.answer(.post, "/semaphores/s/acquire").code == "semaphore_not_found")
         #expect(try fixture.get("/semaphores/s")?.code == "semaphore_not_found")
@@ -149,7 +151,7 @@ import Testing
         #expect(try fixture.answer(.delete, "/semaphores/s").code == "semaphore_not_found")
     }
 
-    @Test func `tell how a wait ended, and how much time is left by the node's clock`() throws {
+    @Test func `responses report a wait's outcome and the time remaining on the node's clock`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.post, "/locks/x/acquire?owner=a")
         let plan = try write(.post, "/locks/x/acquire?owner=b&wait=1s")

@@ -13,7 +13,7 @@ import Testing
         return plan
     }
 
-    @Test func `go through the log, to participants and nodes`() throws {
+    @Test func `logged messages are delivered through the log to participants and nodes`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.put, "/participants/a")
         let answer = try fixture.answer(
@@ -31,7 +31,7 @@ import Testing
         #expect(unknown.status == 404 && unknown.code == "participant_not_found")
     }
 
-    @Test func `are once only, however often they are sent under a key`() throws {
+    @Test func `a logged message retried with an idempotency key is stored once`() throws {
         var fixture = Fixture()
         let fields = ["Idempotency-Key": "k"]
         _ = try fixture.answer(.post, "/messages/n1?delivery=logged", fields, body: "hi")
@@ -40,7 +40,7 @@ import Testing
         #expect(fixture.keyspace.loggedCount(in: "n1") == 1)
     }
 
-    @Test func `all others are the members`() throws {
+    @Test func `the recipient * expands to all other members`() throws {
         let plan = try write("/messages/*?delivery=logged&ttl=1h", body: "hi")
         guard let letter = (plan.operation(at: .zero).action as? SendLoggedMessage)?.message else {
             throw Unexpected(.write(plan))
@@ -51,12 +51,12 @@ import Testing
     }
 
     @Test(arguments: ["causal", "total"])
-    func `are what is meant by an order that only the log keeps`(ordering: String) throws {
+    func `causal and total ordering imply logged delivery`(ordering: String) throws {
         let plan = try write("/messages/n1?ordering=\(ordering)", body: "x")
         #expect(plan.message?.delivery == .logged && plan.message?.ordering.rawValue == ordering)
     }
 
-    @Test func `their sender may wait for the end`() throws {
+    @Test func `the sender of a logged message can wait for acknowledgement`() throws {
         let plan = try write("/messages/n1?delivery=logged&wait=ack&timeout=3s", body: "hi")
         #expect(plan.message?.wait == .seconds(3))
         let id = RequestID(high: 1, low: 2)
@@ -78,7 +78,9 @@ import Testing
     @Test(arguments: [
         ("/messages/n1?explain", "explain"), ("/messages/n1?forward=never", "forward"),
     ])
-    func `only they take what goes through the log`(_ target: String, _ parameter: String) throws {
+    func `parameters of replicated writes are accepted only with delivery=logged`(
+        _ target: String, _ parameter: String
+    ) throws {
         let response = try #require(immediate(.post, target, body: "x"))
         #expect(response.status == 400 && response.json["parameter"]?.string == parameter)
         let plan = try write(target + "&delivery=logged", body: "x")

@@ -4,7 +4,7 @@ import Testing
 
 @testable import API
 
-@Suite struct `Lists of messages` {
+@Suite struct `Message batches` {
     private func plan(_ body: String, _ target: String = "/messages") -> Plan {
         api.plan(for: request(.post, target, ["Content-Type": "application/json"], body: body))
     }
@@ -15,7 +15,7 @@ import Testing
         return response
     }
 
-    @Test func `are read in their order, with what the query says for all`() throws {
+    @Test func `a batch is parsed in order, and query parameters apply to every message`() throws {
         let plan = plan(
             #" [{"to":"a","body":"1"},{"to":["b","c"],"body":"2","channel":"x"}]"#, "/messages?from=me")
         guard case .messages(let messages, _) = plan else { throw Unexpected(plan) }
@@ -29,13 +29,15 @@ import Testing
         (#"[{"to":"a","body":"1"},{"to":"a"}]"#, 1), (#"[{"to":"a","body":"1","delivery":"logged"}]"#, 0),
         (#"[{"to":"a","body":"1"},{"to":"a","body":"1","delivery":"stubborn"}]"#, 1),
         (#"[{"to":"a","body":"1"},7]"#, 1), (#"[{"to":"a","bdy":"1"}]"#, 0),
-    ]) func `are refused whole, with the place of what is wrong`(body: String, place index: Int) throws {
+    ]) func `one invalid message rejects the whole batch and reports its index`(
+        body: String, place index: Int
+    ) throws {
         let response = try rejection(body)
         #expect((400..<500).contains(response.status), "\(body)")
         #expect(response.json["index"]?.integer == Int64(index), "\(body)")
     }
 
-    @Test func `have messages, and no more than a thousand`() throws {
+    @Test func `a batch must contain between 1 and 1,000 messages`() throws {
         #expect(try rejection("[]").code == "bad_request")
         let many = "[" + Array(repeating: #"{"to":"a","body":""}"#, count: 1_001).joined(separator: ",") + "]"
         #expect(try rejection(many).code == "bad_request")

@@ -7,7 +7,7 @@ import Store
 import Testing
 import WatchProtocol
 
-@Suite struct `Answers about nodes` {
+@Suite struct `Node status responses` {
     private func status() -> NodeStatus {
         var status = NodeStatus()
         status.id = NodeID(2)
@@ -44,7 +44,7 @@ import WatchProtocol
         try answer(target, [:], method: method, status)
     }
 
-    @Test func `have the members that clients read`() throws {
+    @Test func `/cluster and /members responses have the fields that clients rely on`() throws {
         let cluster = try answer("/cluster", status()).json
         #expect(
             cluster.members?.map(\.name) == [
@@ -72,7 +72,7 @@ import WatchProtocol
         #expect(raft["progress"]?.elements?.count == 3)
     }
 
-    @Test func `judge the cluster's health`() throws {
+    @Test func `/cluster reports health and fault tolerance from member states`() throws {
         var status = status()
         #expect(try answer("/cluster", status).json["health"]?.string == "ok")
         status.members[0].alive = .dead
@@ -90,13 +90,13 @@ import WatchProtocol
         #expect(try answer("/cluster", status).json["health"]?.string == "no_quorum")
     }
 
-    @Test func `of unknown members are 404`() throws {
+    @Test func `an unknown member returns 404`() throws {
         let response = try answer("/members/n9", status())
         #expect(response.status == 404)
         #expect(response.code == "member_not_found")
     }
 
-    @Test func `tell who leads`() throws {
+    @Test func `/leader reports the leader, and HEAD succeeds only on the leader`() throws {
         var status = status()
         #expect(
             try answer("/leader", status).text
@@ -112,7 +112,7 @@ import WatchProtocol
         #expect(try answer("/leader", ["Accept": "text/plain"], status).text.hasPrefix("error: no_leader: "))
     }
 
-    @Test func `list transitions and entries of the log`() throws {
+    @Test func `the /raft endpoints list role transitions and log entries`() throws {
         var status = status()
         status.transitions = (1...5).map { number in
             TransitionRecord(
@@ -158,12 +158,12 @@ import WatchProtocol
         #expect(response.text == text)
     }
 
-    @Test func `refuse probes of checks that do not exist`() throws {
+    @Test func `a probe that names an unknown check is rejected`() throws {
         #expect(try answer("/livez/leader", status()).code == "no_such_route")
         #expect(try answer("/livez?exclude=leader", status()).code == "bad_request")
     }
 
-    @Test func `tell health as etcd does, or in full`() throws {
+    @Test func `/health responds in etcd's format or as application/health+json`() throws {
         var status = status()
         #expect(try answer("/health", status).text == #"{"health":"true","reason":""}"# + "\n")
         status.leader = nil
@@ -191,7 +191,7 @@ import WatchProtocol
         #expect(try answer("/cluster", status).json["out_of_service"]?.string == reason)
     }
 
-    @Test func `give metrics in the form asked for`() throws {
+    @Test func `/metrics uses the Prometheus or OpenMetrics content type according to Accept`() throws {
         var status = status()
         status.metrics = Array("parley_up 1\n".utf8)
         let plain = try answer("/metrics", status)
@@ -202,7 +202,7 @@ import WatchProtocol
             open.fieldText("Content-Type") == "application/openmetrics-text; version=1.0.0; charset=utf-8")
     }
 
-    @Test func `show an inbox and what was taken out`() throws {
+    @Test func `inbox responses show pending messages and the acknowledged count`() throws {
         var status = status()
         status.inboxDepth = 1
         status.inboxItems = [
@@ -231,13 +231,13 @@ import WatchProtocol
     }
 }
 
-@Suite struct `Transfers and messages` {
+@Suite struct `Leader transfers and messages` {
     private func transfer(_ target: String) throws -> TransferPlan {
         guard case .transfer(let plan) = plan(.post, target) else { throw Unexpected(plan(.post, target)) }
         return plan
     }
 
-    @Test func `move leadership`() throws {
+    @Test func `a leader transfer is parsed, and each outcome maps to its status`() throws {
         let plan = try transfer("/leader/transfer?to=n3&wait=3s")
         #expect(plan.to == "n3")
         #expect(plan.wait == .seconds(3))
@@ -263,7 +263,7 @@ import WatchProtocol
         return plan
     }
 
-    @Test func `carry bytes or JSON to one, several or all`() throws {
+    @Test func `a raw or JSON message can be addressed to one, several or all recipients`() throws {
         let raw = try message("/messages/n3?channel=c&from=me", body: "hello")
         #expect(raw.to == .named(["n3"]))
         #expect((raw.channel, raw.from) == ("c", "me"))
@@ -296,7 +296,7 @@ import WatchProtocol
         (String(repeating: #"{"to":"#, count: 70), "bad_json"),
         (String(repeating: "[", count: 100_000), "bad_json"),
     ])
-    func `refuse JSON that is not as it should be`(_ body: String, _ code: String) throws {
+    func `an invalid JSON message is rejected`(_ body: String, _ code: String) throws {
         let response = try #require(immediate(.post, "/messages", body: body))
         #expect(response.code == code, "\(response.text)")
     }
@@ -312,11 +312,13 @@ import WatchProtocol
         ("/messages/n1?ttl=0s", "bad_duration"), ("/messages/n1?ttl=25h", "bad_duration"),
         ("/messages/n1?wait=1s", "bad_request"), ("/messages/n1?delivery=logged&to=x", "unknown_parameter"),
     ])
-    func `refuse promises that nobody keeps`(_ target: String, _ code: String) {
+    func `invalid or unsupported delivery, ordering and TTL options are rejected`(
+        _ target: String, _ code: String
+    ) {
         #expect(immediate(.post, target, body: "x")?.code == code)
     }
 
-    @Test func `are told one by one on a stream`() throws {
+    @Test func `an inbox stream sends one line or event per message`() throws {
         let plan = plan(.get, "/inbox/n1/stream?max=5&wait=3s&channel=c&ack=auto")
         guard case .local(let local) = plan, case .inbox(let query) = local.view else {
             throw Unexpected(plan)
@@ -336,7 +338,7 @@ import WatchProtocol
         #expect(String(decoding: gone, as: UTF8.self).contains("participant_not_found"))
     }
 
-    @Test func `may have a key, by which they are recognised`() throws {
+    @Test func `a message takes an idempotency key from the query, header or body`() throws {
         func idempotencyKey(_ target: String, _ fields: [String: String] = [:], _ body: String = "x") throws
             -> IdempotencyKey?
         {
@@ -363,7 +365,7 @@ import WatchProtocol
         }
     }
 
-    @Test func `tell what became of them`() throws {
+    @Test func `/messages/{id} reports each recipient's delivery state`() throws {
         let id = RequestID(high: 1, low: 2)
         guard case .messageRecord(let request, _) = plan(.get, "/messages/\(id)") else {
             throw Unexpected(plan(.get, "/messages/\(id)"))
@@ -399,7 +401,7 @@ import WatchProtocol
         #expect(unknown.code == "participant_not_found")
     }
 
-    @Test func `tell where JSON is wrong`() throws {
+    @Test func `a JSON error reports the byte offset or the nearest valid field`() throws {
         let response = try #require(immediate(.post, "/messages", body: #"{"to":"n1","body":01}"#))
         #expect(response.json["offset"]?.integer ?? 0 > 10)
         let nearest = try #require(immediate(.post, "/messages", body: #"{"to":"n1","bdoy":"x"}"#))
@@ -412,7 +414,7 @@ import WatchProtocol
         ("application/json; charset=latin1", false), ("multipart/form-data; boundary=x", false),
         ("application/xml", false),
     ])
-    func `take JSON of every type that can be JSON`(_ type: String, _ isTaken: Bool) {
+    func `a JSON body is accepted with any JSON-compatible Content-Type`(_ type: String, _ isTaken: Bool) {
         let fields = type.isEmpty ? [:] : ["Content-Type": type]
         let response = immediate(.post, "/messages", fields, body: #"{"to":"n1","body":"x"}"#)
         #expect((response == nil) == isTaken)
@@ -422,7 +424,7 @@ import WatchProtocol
         }
     }
 
-    @Test func `say something to all nodes through the log`() throws {
+    @Test func `an atomic broadcast is written to the log`() throws {
         let plan = plan(.post, "/broadcast?abstraction=atomic&channel=c&from=me", body: "hello")
         guard case .write(let write) = plan else { throw Unexpected(plan) }
         let value = Announcement(sender: "me", channel: "c", body: Array("hello".utf8))
@@ -435,12 +437,14 @@ import WatchProtocol
         ("?abstraction=atomic", (64 << 10) + 1, "content_too_large"),
         ("?abstraction=atomic&ordering=total", 0, "unknown_parameter"),
         ("?abstraction=causal&explain", 0, "bad_request"),
-    ]) func `bound what is said to all nodes`(_ query: String, _ count: Int, _ code: String) throws {
+    ]) func `a broadcast with invalid parameters or an oversized body is rejected`(
+        _ query: String, _ count: Int, _ code: String
+    ) throws {
         let response = immediate(.post, "/broadcast" + query, body: String(repeating: "x", count: count))
         #expect(response?.code == code, "\(response?.text ?? "taken")")
     }
 
-    @Test func `bound messages and their names`() throws {
+    @Test func `message bodies, channel names and sender names are limited in size`() throws {
         let body = String(repeating: "x", count: 64 << 10)
         #expect(try message("/messages/n1", body: body).body.count == 64 << 10)
         #expect(immediate(.post, "/messages/n1", body: body + "x")?.code == "content_too_large")
@@ -449,7 +453,7 @@ import WatchProtocol
         #expect(immediate(.post, "/messages/n1?from=\(name)", body: "")?.code == "bad_request")
     }
 
-    @Test func `answer 202 if any recipient may get it, and also if there is nobody`() throws {
+    @Test func `sending returns 202 if any recipient is known, or if there are no recipients`() throws {
         let plan = try message("/messages", body: #"{"to":["n1","n9"],"body":"x"}"#)
         var record = MessageRecord(
             id: RequestID(high: 1, low: 2), delivery: .reliable, ordering: .none, channel: "c", from: "a",

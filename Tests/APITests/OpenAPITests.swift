@@ -13,7 +13,7 @@ import Testing
 
     init() throws { document = try Self.parsed.get() }
 
-    @Test func `is served byte by byte as it stands in the repository`() throws {
+    @Test func `/openapi.json is byte-identical to the file in the repository`() throws {
         let response = try #require(immediate(.get, "/openapi.json"))
         #expect(response.status == 200)
         // A failure must not print both.
@@ -21,7 +21,7 @@ import Testing
         #expect(isSame)
     }
 
-    @Test func `has examples that are understood, also below the versioned prefix`() throws {
+    @Test func `every example request is accepted, with and without the /api/v1 prefix`() throws {
         var count = 0
         for path in try #require(document["paths"]?.members) {
             for operation in path.value.members ?? [] {

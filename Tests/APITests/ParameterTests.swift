@@ -12,7 +12,7 @@ import Testing
         ("/kv?lmit=1", "lmit", "limit"), ("/kv/a?Rev=1", "Rev", "rev"), ("/raft/log?form=1", "form", "from"),
         ("/readyz?verbos", "verbos", "verbose"),
     ])
-    func `that do not exist are refused with the nearest that does`(
+    func `an unknown parameter is rejected with the nearest valid name`(
         _ target: String, _ name: String, _ nearest: String
     ) throws {
         let response = try #require(immediate(.get, target))
@@ -23,7 +23,7 @@ import Testing
         #expect(response.json["detail"]?.string?.contains("did you mean \(nearest)?") == true)
     }
 
-    @Test func `of other routes are refused, with the list of what there is`() throws {
+    @Test func `a parameter that the route lacks is rejected with the list of accepted ones`() throws {
         let response = try #require(immediate(.get, "/version?zzzzzzzz=1"))
         #expect(response.code == "unknown_parameter")
         #expect(
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: ["fanout=3", "as_of"])
-    func `of later versions are refused by name, never ignored`(_ parameter: String) throws {
+    func `a parameter reserved for a later version returns 501`(_ parameter: String) throws {
         let response = try #require(immediate(.put, "/kv/a?\(parameter)", body: "x"))
         #expect(response.status == 501)
         #expect(response.code == "not_implemented")
@@ -44,7 +44,7 @@ import Testing
     @Test(arguments: [
         "/kv/a?rev=1&rev=2", "/kv/a?rev=1&rev=1", "/kv?prefix=a&pref%69x=b", "/kv/a?pretty&pretty",
     ])
-    func `given twice are refused`(_ target: String) throws {
+    func `a repeated parameter is rejected`(_ target: String) throws {
         let response = try #require(immediate(.get, target))
         #expect(response.code == "bad_request")
         #expect(response.json["detail"]?.string?.hasSuffix("is given twice") == true)
@@ -58,7 +58,7 @@ import Testing
         "/kv?delimiter=", "/inbox/n1?max=0", "/inbox/n1?ack=maybe", "/raft/log?from=0",
         "/kv/a?or=stale&max_lag=1s", "/kv/a?min_revision=x",
     ])
-    func `with a value that can't be are refused by name`(_ target: String) throws {
+    func `an invalid value is rejected, naming the parameter`(_ target: String) throws {
         let response = try #require(immediate(.get, target))
         #expect(response.status == 400)
         #expect(response.code == "bad_request")
@@ -73,7 +73,7 @@ import Testing
         "/kv?count&limit=1", "/kv?delimiter=/&sort=revision", "/kv?cursor=x&wait=1s&after=1",
         "/kv?=1", "/kv?&", "/kv?prefix=%zz", "/kv?%ff=1",
     ])
-    func `that contradict each other or mean nothing are refused`(_ target: String) throws {
+    func `conflicting or meaningless parameters are rejected`(_ target: String) throws {
         #expect(try #require(immediate(.get, target)).code == "bad_request")
     }
 
@@ -83,7 +83,7 @@ import Testing
         ("-1", -1), ("+1", -1), ("1.5s", 1500), ("s", -1), ("", -1), ("1 s", -1), ("1S", -1), ("1d", 600_000),
         ("soon", -1), ("1sms", -1), ("%2B1s", -1), ("1m30s", 90_000), ("0.5ms", -1), ("1m30", -1),
     ])
-    func `read lengths of time strictly and cut them to ten minutes`(
+    func `wait durations are parsed strictly and capped at ten minutes`(
         _ text: String, _ milliseconds: Int64
     ) throws {
         if milliseconds < 0 {
@@ -95,7 +95,7 @@ import Testing
         }
     }
 
-    @Test func `bound the timeout`() throws {
+    @Test func `timeout defaults to 5 seconds, is capped at 60 and must be positive`() throws {
         #expect(try read("/kv/a").freshness.timeout == .seconds(5))
         #expect(try read("/kv/a?timeout=1h").freshness.timeout == .seconds(60))
         #expect(try write(.put, "/kv/a?timeout=250ms", body: "").timeout == .milliseconds(250))
@@ -103,7 +103,7 @@ import Testing
         #expect(immediate(.get, "/kv/a?timeout=-1")?.code == "bad_duration")
     }
 
-    @Test func `choose the consistency`() throws {
+    @Test func `consistency and max_lag select the read consistency`() throws {
         #expect(try read("/kv/a").freshness.level == .linearizable)
         #expect(
             try read("/kv/a?consistency=stale").freshness.level
@@ -117,7 +117,7 @@ import Testing
         #expect(try local("/leader?consistency=linearizable").freshness.level == .linearizable)
     }
 
-    @Test func `choose what happens on a node that does not lead`() throws {
+    @Test func `redirect and forward select how a follower handles a write`() throws {
         #expect(try write(.put, "/kv/a", body: "").routing == .forward)
         #expect(try write(.put, "/kv/a?redirect=1", body: "").routing == .redirect)
         #expect(try write(.put, "/kv/a?redirect", body: "").routing == .redirect)
@@ -127,7 +127,7 @@ import Testing
         #expect(immediate(.put, "/kv/a?forward=never&redirect", body: "")?.code == "bad_request")
     }
 
-    @Test func `take wishes of Prefer only where they make sense`() throws {
+    @Test func `Prefer: wait applies only to long polls, and unknown preferences are ignored`() throws {
         #expect(try read("/kv/a", ["Prefer": "wait=30"]).wait == nil)
         #expect(try read("/kv/a?after=3", ["Prefer": "wait=30"]).wait == .seconds(30))
         #expect(try read("/kv/a?after=3&wait=1s", ["Prefer": "wait=30"]).wait == .seconds(1))

@@ -21,7 +21,7 @@ import Testing
         return response.code
     }
 
-    @Test func `make themselves known, are found, and go`() throws {
+    @Test func `participants can be registered, read, listed and deleted`() throws {
         var fixture = Fixture()
         let first = try fixture.answer(.put, "/participants/a?ttl=60s")
         #expect(first.status == 201 && first.fieldText("Location") == "/participants/a")
@@ -44,11 +44,11 @@ import Testing
     @Test(arguments: [
         "/participants/n1", "/participants/node:n2", "/participants/*", "/participants/a?ttl=1ms",
         "/participants/a?move=maybe", "/participants/a?on_disconnect=revoke",
-    ]) func `are refused with names of nodes, and other nonsense`(target: String) throws {
+    ]) func `registering with a node's name or invalid parameters is rejected`(target: String) throws {
         #expect(code(.put, target) != nil, "\(target)")
     }
 
-    @Test func `show a state, which has to be JSON of up to 64 KiB`() throws {
+    @Test func `a participant's published state must be JSON of at most 64 KiB`() throws {
         let plan = try local(.put, "/participants/a/state", body: #"{"x": [1]}"#)
         #expect(plan.view == .publishState("a", Array(#"{"x": [1]}"#.utf8)))
         #expect(code(.put, "/participants/a/state", body: #"{"x":"#) == "bad_json")
@@ -67,7 +67,7 @@ import Testing
         #expect(api.render(local: query, status: status, context: context).text.contains(#""state":null"#))
     }
 
-    @Test func `tell what they showed at a time, or why that is not known`() throws {
+    @Test func `a read of past state parses its time and reports why the state is unavailable`() throws {
         let time = HybridTime(WallTime(milliseconds: 1_000), 3)
         let plan = try local(.get, "/participants/a/state?at=\(time.text)")
         #expect(plan.view == .participantState("a", at: time))
@@ -85,7 +85,7 @@ import Testing
     }
 
     @Test(arguments: ["/inbox/a?wait=1s&ack=auto", "/participants/a/state"])
-    func `are looked for at their home`(target: String) throws {
+    func `a request for a remote participant is redirected to its home node`(target: String) throws {
         let plan = try local(.get, target)
         var status = NodeStatus()
         let context = Fixture().context
@@ -98,7 +98,7 @@ import Testing
         #expect(unknown.code == "participant_not_found" && unknown.json["participant"]?.string == "a")
     }
 
-    @Test func `tell the state of a node at that node`() throws {
+    @Test func `/state for another node redirects to that node`() throws {
         let plan = try local(.get, "/state?node=n3")
         #expect(plan.view.participant == "n3")
         var status = NodeStatus()

@@ -5,19 +5,23 @@ import Primitives
 import Testing
 
 @Suite struct `Problems` {
-    @Test func `are catalogued in the order of their codes, each once`() {
+    @Test func `the catalogue lists every problem code once, in order`() {
         #expect(ProblemCode.catalogue.map(\.code) == ProblemCode.allCases)
         #expect(Set(ProblemCode.allCases.map(\.name)).count == ProblemCode.allCases.count)
     }
 
     @Test(arguments: HTTP.ProtocolError.Code.allCases)
-    func `of a connection are in the catalogue too`(_ code: HTTP.ProtocolError.Code) throws {
+    func `HTTP protocol errors are in the catalogue with the same status`(_ code: HTTP.ProtocolError.Code)
+        throws
+    {
         let known = try #require(ProblemCode(name: code.rawValue))
         #expect(known.status == code.status)
     }
 
     @Test(arguments: ProblemCode.allCases)
-    func `say whether the write happened and what to do`(_ code: ProblemCode) throws {
+    func `every problem reports whether the write was applied and whether to retry`(_ code: ProblemCode)
+        throws
+    {
         let context = Fixture().context
         let response = api.problem(code, context: context)
         #expect(response.status == code.status)
@@ -42,7 +46,9 @@ import Testing
         #expect(response.body.last == UInt8(ascii: "\n"))
     }
 
-    @Test(arguments: ProblemCode.allCases) func `are explained`(_ code: ProblemCode) throws {
+    @Test(arguments: ProblemCode.allCases) func `/problems/{code} explains every problem code`(
+        _ code: ProblemCode
+    ) throws {
         let response = try #require(immediate(.get, "/problems/\(code.name)"))
         #expect(response.status == 200)
         #expect(response.json["code"]?.string == code.name)
@@ -61,12 +67,12 @@ import Testing
         #expect(detail.hasPrefix("there is no help on 'nope'. Topics: consistency, "))
     }
 
-    @Test func `are all listed`() throws {
+    @Test func `/problems lists every problem code`() throws {
         let items = try #require(immediate(.get, "/problems")?.json["items"]?.elements)
         #expect(items.count == ProblemCode.allCases.count)
     }
 
-    @Test func `come as one line if asked`() throws {
+    @Test func `a problem is a single line with Accept: text/plain`() throws {
         let response = try #require(immediate(.get, "/kv/a?revv=1", ["Accept": "text/plain"]))
         #expect(response.fieldText("Content-Type") == "text/plain; charset=utf-8")
         #expect(
@@ -76,7 +82,7 @@ import Testing
         #expect(hostile.text.count { $0.isNewline } == 1)
     }
 
-    @Test func `name the leader and the lag where that helps`() throws {
+    @Test func `problems include the leader's URL or the lag where relevant`() throws {
         var context = Fixture().context
         context.lagMilliseconds = 2300
         #expect(
@@ -86,7 +92,7 @@ import Testing
         #expect(api.problem(.noLeader, context: ResponseContext(revision: Revision(1))).json["leader"] == nil)
     }
 
-    @Test func `found early get what every answer has`() throws {
+    @Test func `an early error response gets the standard response headers`() throws {
         var response = try #require(immediate(.get, "/nothing"))
         #expect(response.fieldText("Parley-Revision") == nil)
         api.complete(&response, context: Fixture().context)
@@ -98,14 +104,14 @@ import Testing
         #expect(version.fieldText("Parley-Request-Id") == nil)
     }
 
-    @Test func `are indented if asked`() throws {
+    @Test func `a problem is indented with the pretty parameter`() throws {
         let response = try #require(immediate(.get, "/kv/a?pretty&rev=0"))
         #expect(response.text.hasPrefix("{\n  \"type\": "))
     }
 }
 
-@Suite struct `The program about itself` {
-    @Test func `gives examples in plain text`() throws {
+@Suite struct `Help, version and info endpoints` {
+    @Test func `GET / returns curl examples in plain text`() throws {
         let response = try #require(immediate(.get, "/"))
         #expect(response.status == 200)
         #expect(response.fieldText("Content-Type") == "text/plain; charset=utf-8")
@@ -122,14 +128,14 @@ import Testing
         #expect(try #require(immediate(.get, "/help")).text.contains("  \(topic)\n"))
     }
 
-    @Test func `tells its version as etcd does, in two keys of plain numbers`() throws {
+    @Test func `/version returns etcd's two fields with a numeric version`() throws {
         let version = try #require(immediate(.get, "/version")).json
         #expect(version.members?.map(\.name) == ["etcdserver", "etcdcluster"])
         let isNumeric = version["etcdserver"]?.string?.split(separator: ".").allSatisfy { Int($0) != nil }
         #expect(isNumeric == true)
     }
 
-    @Test func `tells its limits`() throws {
+    @Test func `/info reports the server's limits`() throws {
         let info = try #require(immediate(.get, "/info")).json
         #expect(info["version"]?.string == "0.1.0")
         #expect(info["limits"]?["key_bytes"]?.integer == 4096)

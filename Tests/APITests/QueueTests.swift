@@ -6,7 +6,7 @@ import Store
 import Testing
 
 @Suite struct `Queues` {
-    @Test func `take a message and give it raw, with a receipt that acknowledges it`() throws {
+    @Test func `a message is received as raw bytes, with a receipt that acknowledges it`() throws {
         var fixture = Fixture()
         let enqueued = try fixture.answer(.post, "/queues/mail", body: "hello")
         #expect(enqueued.status == 201)
@@ -29,7 +29,7 @@ import Testing
         #expect(empty.status == 204 && empty.body.isEmpty && empty.fieldText("Parley-Receipt") == nil)
     }
 
-    @Test func `give several messages as items, and one if JSON is asked for`() throws {
+    @Test func `receive returns JSON items when max is set or JSON is requested`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.post, "/queues/mail?priority=7", body: "a")
         fixture.apply(.act(Enqueue { ($0.queue, $0.message.body) = ("mail", [0xff]) }))
@@ -55,7 +55,7 @@ import Testing
         #expect(whole.json["items"]?[0]?["body"]?.string == "d", "what is handed out is never left out")
     }
 
-    @Test func `are configured by JSON, whose missing members mean the defaults`() throws {
+    @Test func `a queue is configured with JSON, and omitted fields get defaults`() throws {
         var fixture = Fixture()
         let made = try fixture.answer(
             .put, "/queues/mail%20in",
@@ -85,7 +85,7 @@ import Testing
         }
     }
 
-    @Test func `enqueue a dedupe id once`() throws {
+    @Test func `a message with a repeated dedupe ID is enqueued once`() throws {
         var fixture = Fixture()
         let first = try fixture.answer(.post, "/queues/mail?dedupe=a", body: "1")
         let second = try fixture.answer(.post, "/queues/mail?dedupe=a", body: "2")
@@ -93,7 +93,7 @@ import Testing
         #expect(second.json["id"] == first.json["id"] && second.json["duplicate"]?.bool == true)
     }
 
-    @Test func `are listed in pages and can be looked into`() throws {
+    @Test func `queues are listed in pages and can be peeked`() throws {
         var fixture = Fixture()
         for name in ["a", "b", "c"] { _ = try fixture.answer(.post, "/queues/\(name)", body: name) }
         _ = try fixture.answer(.post, "/queues/a", body: "second")
@@ -111,7 +111,7 @@ import Testing
         #expect(stats.json["oldest_age_ms"]?.integer == 3)
     }
 
-    @Test func `tell the node how long a receiver waits, and for what`() throws {
+    @Test func `a waiting receive has a retry plan with its timeout and queue`() throws {
         var fixture = Fixture()
         let plan = try write(.post, "/queues/mail/receive?wait=20s")
         #expect(plan.retry?.wait == .seconds(20) && plan.retry?.row == RowKey(.queue, "mail"))
@@ -129,7 +129,7 @@ import Testing
         #expect(!fixture.apply(plan.operation(at: .zero)).isEmptyReceive)
     }
 
-    @Test func `take part in transactions`() throws {
+    @Test func `ack and enqueue work inside a transaction`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.post, "/queues/in", body: "job")
         let receipt = try #require(
@@ -174,7 +174,9 @@ import Testing
             (.get, "/queues/a/peek?limit=101", "bad_request"),
             (.get, "/queues/a/receive", "method_not_allowed"),
         ] as [(HTTP.Method, String, String)])
-    func `name what makes no sense`(_ method: HTTP.Method, _ target: String, _ code: String) {
+    func `invalid queue requests are rejected with the matching error code`(
+        _ method: HTTP.Method, _ target: String, _ code: String
+    ) {
         #expect(immediate(method, target)?.code == code)
     }
 
@@ -186,11 +188,11 @@ import Testing
             (#"{"order":"lifo"}"#, "invalid"), (#"{"visibility":1}"#, "unknown_parameter"),
             (#"{"order":1}"#, "bad_json"), ("[]", "bad_json"), (#"{"order":"fifo"}x"#, "bad_json"),
         ])
-    func `refuse settings that make no sense`(_ body: String, _ code: String) {
+    func `invalid queue settings are rejected`(_ body: String, _ code: String) {
         #expect(immediate(.put, "/queues/mail", body: body)?.code == code)
     }
 
-    @Test func `refuse a message that is too long`() {
+    @Test func `an oversized message is rejected`() {
         let body = String(repeating: "x", count: Store.Limits.messageBytes)
         #expect(immediate(.post, "/queues/mail", body: body) == nil)
         #expect(immediate(.post, "/queues/mail", body: body + "x")?.code == "content_too_large")

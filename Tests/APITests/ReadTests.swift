@@ -5,7 +5,7 @@ import Primitives
 import Store
 import Testing
 
-@Suite struct `Reads of a key` {
+@Suite struct `Single-key reads` {
     var fixture = Fixture()
 
     init() {
@@ -16,7 +16,7 @@ import Testing
         fixture.delete("gone")  // 6
     }
 
-    @Test func `give the bytes, and headers that keep browsers from running them`() throws {
+    @Test func `a read returns raw bytes with headers that stop browsers from executing them`() throws {
         let plan = try read("/kv/a")
         var context = fixture.context
         context.requestID = nil
@@ -51,7 +51,7 @@ import Testing
         #expect(stale.fieldText("Parley-Lag-Ms") == "12")
     }
 
-    @Test func `give JSON if asked`() throws {
+    @Test func `a read with meta returns JSON`() throws {
         let response = try #require(try fixture.get("/kv/a?meta"))
         #expect(
             response.text
@@ -62,7 +62,7 @@ import Testing
         #expect(pretty.json == response.json)
     }
 
-    @Test func `show values that are no text in base 64`() throws {
+    @Test func `non-UTF-8 keys and values are base64-encoded in JSON`() throws {
         var fixture = fixture
         fixture.apply(.put(key: [0xff], value: [0, 0xff], guard: nil, returnPrevious: false))
         let response = try #require(try fixture.get("/kv/%ff?meta"))
@@ -71,7 +71,7 @@ import Testing
         #expect(try fixture.get("/kv/%ff")?.body == [0, 0xff])
     }
 
-    @Test func `see the past, but neither the future nor what was compacted`() throws {
+    @Test func `a past revision can be read, but future and compacted revisions are rejected`() throws {
         var fixture = fixture
         let past = try #require(try fixture.get("/kv/a?rev=3"))
         #expect(past.text == "one")
@@ -86,7 +86,7 @@ import Testing
         #expect(gone.json["compact_revision"]?.integer == 5)
     }
 
-    @Test func `of nothing are 404`() throws {
+    @Test func `reading a missing key returns 404`() throws {
         let response = try #require(try fixture.get("/kv/nothing%22%3Cscript%3E"))
         #expect(response.status == 404)
         #expect(response.code == "key_not_found")
@@ -104,7 +104,7 @@ import Testing
         ("If-Match", "\"3\", \"4\"", 200), ("If-None-Match", "4", 400), ("If-Match", "4", 400),
         ("Range", "bytes=0-1", 200), ("If-Modified-Since", "Sun, 22 Nov 2026 10:52:33 GMT", 200),
     ])
-    func `are conditional`(_ name: String, _ value: String, _ status: Int) throws {
+    func `a read honors If-Match and If-None-Match`(_ name: String, _ value: String, _ status: Int) throws {
         if status == 400 {
             #expect(immediate(.get, "/kv/a", [name: value])?.status == 400)
             return
@@ -117,7 +117,7 @@ import Testing
         }
     }
 
-    @Test func `of an absent key match no tag`() throws {
+    @Test func `a missing key matches no ETag`() throws {
         #expect(try fixture.get("/kv/nothing", ["If-Match": "*"])?.status == 412)
         #expect(try fixture.get("/kv/nothing", ["If-None-Match": "*"])?.status == 404)
     }
@@ -133,14 +133,16 @@ import Testing
         ("/kv/gone?wait=9s", "\"5\"", false, 404), ("/kv/new?wait=9s&after=0", "", true, 404),
         ("/kv/new?wait=9s&after=6", "", true, 404),
     ])
-    func `wait for news`(_ target: String, _ tag: String, _ waits: Bool, _ status: Int) throws {
+    func `a long poll waits only if the key is unchanged since the given revision`(
+        _ target: String, _ tag: String, _ waits: Bool, _ status: Int
+    ) throws {
         let fields = tag.isEmpty ? [:] : ["If-None-Match": tag]
         let first = try fixture.get(target, fields)
         #expect((first == nil) == waits)
         #expect(try fixture.get(target, fields, isFinal: true)?.status == status)
     }
 
-    @Test func `that wait are answered by the change they wait for`() throws {
+    @Test func `a long poll completes when its key is written or deleted`() throws {
         var fixture = fixture
         #expect(try fixture.get("/kv/new?wait=9s&after=0") == nil)
         fixture.put("other", "x")
@@ -153,14 +155,14 @@ import Testing
         #expect(try fixture.get("/kv/new?wait=9s&after=\(seen)")?.status == 404)
     }
 
-    @Test func `that wait on a forgotten past are answered at once`() throws {
+    @Test func `a long poll after a compacted revision returns immediately for a deleted key`() throws {
         var fixture = fixture
         fixture.apply(.compact(Revision(6)))
         #expect(try fixture.get("/kv/gone?wait=9s&after=4")?.status == 404)
         #expect(try fixture.get("/kv/a?wait=9s&after=4") == nil)
     }
 
-    @Test func `show the history in pages`() throws {
+    @Test func `a key's history is returned in pages`() throws {
         var fixture = fixture
         fixture.delete("a")  // 7
         fixture.put("a", "three")  // 8
@@ -181,7 +183,7 @@ import Testing
         #expect(try fixture.get("/kv/never?history")?.json["items"]?.elements?.isEmpty == true)
     }
 
-    @Test func `with HEAD are planned as with GET`() throws {
+    @Test func `HEAD is planned as a read, like GET`() throws {
         let plan = try read("/kv/a", method: .head)
         #expect(plan.traits.flags.contains(.isHead))
     }

@@ -8,7 +8,7 @@ import Store
 import Testing
 
 @Suite struct Requests {
-    @Test func `with an idempotency key get the first answer again, byte by byte`() throws {
+    @Test func `a retry with an idempotency key replays the first response byte for byte`() throws {
         var fixture = Fixture()
         fixture.put("a", "0")
         let cases: [(HTTP.Method, String, String?)] = [
@@ -36,12 +36,12 @@ import Testing
     }
 
     @Test(arguments: ["", "a b", "\u{e9}", String(repeating: "k", count: 129)])
-    func `refuse keys that are none`(_ key: String) throws {
+    func `a malformed idempotency key is rejected`(_ key: String) throws {
         let response = try #require(immediate(.put, "/kv/a", ["Idempotency-Key": key], body: "1"))
         #expect(response.status == 400 && response.json["header"]?.string == "Idempotency-Key")
     }
 
-    @Test func `that can't be carried out once refuse the key by name`() throws {
+    @Test func `routes that cannot deduplicate requests reject Idempotency-Key`() throws {
         let targets = [
             "/state/snapshot", "/participants/a/step", "/leader/transfer", "/inbox/a/ack?id=1",
             "/locks/a/acquire?hold", "/leases?ttl=5s&hold",
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `are the same whatever time the client gives them`() throws {
+    @Test func `the idempotency fingerprint ignores the timeout parameter`() throws {
         let plans = try ["", "?timeout=1s", "?timeout=2500ms", "?prev&timeout=1s", "?timeout=1s&prev"].map {
             try write(.put, "/kv/a\($0)", ["Idempotency-Key": "k"], body: "1").idempotencyKey?.fingerprint
         }
@@ -61,7 +61,7 @@ import Testing
         #expect(plans[3] == plans[4] && plans[0] != plans[3])
     }
 
-    @Test func `differ by method, path, query and body`() throws {
+    @Test func `the idempotency fingerprint covers method, path, query and body`() throws {
         let plans = try [
             write(.put, "/kv/a", ["Idempotency-Key": "k"], body: "1"),
             write(.put, "/kv/a", ["Idempotency-Key": "k"], body: "2"),
@@ -74,7 +74,7 @@ import Testing
         #expect(same.idempotencyKey == plans[0].idempotencyKey)
     }
 
-    @Test func `are told by id and by key`() throws {
+    @Test func `a request's outcome can be looked up by ID or idempotency key`() throws {
         var fixture = Fixture()
         _ = try fixture.answer(.put, "/kv/a", ["Idempotency-Key": "k"], body: "1")
         let id = RequestID(high: 1, low: 1)
@@ -92,7 +92,7 @@ import Testing
         }
     }
 
-    @Test func `that are cancelled in time never happen`() throws {
+    @Test func `a request cancelled before it is applied is never applied`() throws {
         var fixture = Fixture()
         let cancelled = try fixture.answer(.post, "/requests/key:k/cancel")
         #expect(cancelled.status == 200 && cancelled.json["outcome"]?.string == "never")
@@ -103,7 +103,7 @@ import Testing
         #expect(won.json["outcome"]?.string == "applied" && won.json["status"]?.integer == 201)
     }
 
-    @Test func `have ids that are read as they are written`() {
+    @Test func `a request ID round-trips through its text form`() {
         var random = SeededRandom(seed: 7)
         for _ in 0..<200 {
             let id = RequestID(high: random.next(), low: random.next())

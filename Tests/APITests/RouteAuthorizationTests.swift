@@ -32,11 +32,11 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         "version", "bootstrap", "pageRedirect", "page", "pageFile", "alerts", "dashboard",
     ]
 
-    @Test func `are nothing for probes, texts and the first administrator alone`() {
+    @Test func `only probes, static content and administrator bootstrap allow anonymous access`() {
         #expect(RouteEntry.all.filter { $0.authorization == .anonymous }.map(\.name) == Self.open)
     }
 
-    @Test func `name what the request is about`() throws {
+    @Test func `every protected route yields required permissions, never empty for a message`() throws {
         var routes: Set<String> = []
         for request in try exampleRequests() {
             let (plan, route) = api.planAndRoute(for: request)
@@ -77,7 +77,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         (.get, "/raft/log", RequiredPermission(.admin, .cluster)),
         (.post, "/faults/partition?ttl=1s", RequiredPermission(.admin, .cluster)),
     ])
-    func `are said by the path or the parameters`(
+    func `the required permission is derived from the path or parameters`(
         _ method: HTTP.Method, _ target: String, _ permission: RequiredPermission
     )
         throws
@@ -85,7 +85,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         #expect(try needs(method, target) == [permission])
     }
 
-    @Test func `of messages are those to whom they go, and of a step who takes it, too`() throws {
+    @Test func `a message needs permission on its recipients, and a step on its participant too`() throws {
         let body = #"{"to":["a","node:n1"],"body":"x"}"#
         #expect(
             try needs(.post, "/messages", body: body)
@@ -113,7 +113,9 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         ("Basic %%", "unreadable"), ("Basic em9l", "unreadable"), ("Digest x", "unreadable"),
         ("x", "unreadable"),
     ])
-    func `are answered by credentials`(_ field: String, _ wanted: String) {
+    func `the Authorization header is parsed into token or password credentials`(
+        _ field: String, _ wanted: String
+    ) {
         let request = request(.get, "/kv/a", ["Authorization": field])
         let got: String =
             switch api.credentials(of: request, on: api.planAndRoute(for: request).route!) {
@@ -126,7 +128,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         #expect(got == wanted)
     }
 
-    @Test func `are one thing, and what no limit refuses another`() {
+    @Test func `renewal, release and admin routes are exempt from rate limits, data routes are not`() {
         let urgent = Set(RouteEntry.all.filter(\.isRateLimitExempt).map(\.name))
         let some = [
             "renewLock", "releaseLock", "revokeLease", "heartbeatTask", "completePart", "livez", "metrics",
@@ -138,7 +140,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         #expect(urgent.isDisjoint(with: others + ["listKeys", "sendMessage", "receiveMessages", "openAPI"]))
     }
 
-    @Test func `are taken from the body of a login alone`() {
+    @Test func `credentials are read from the body only on login`() {
         for (target, isLogin) in [("/auth/login", true), ("/auth/tokens", false)] {
             let request = request(.post, target, body: #"{"user":"zoe","password":"secret words"}"#)
             let found = api.credentials(of: request, on: api.planAndRoute(for: request).route!)
@@ -147,7 +149,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
     }
 }
 
-@Suite struct `Requests about users` {
+@Suite struct `User, role and token requests` {
     @Test(arguments: [
         (HTTP.Method.put, "/auth/users/a%20b", #"{}"#, "bad_request"),
         (.put, "/auth/users/a", #"{"password":"short"}"#, "invalid"),
@@ -169,13 +171,13 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         (.put, "/auth/limits/zoe", #"{"connections":0}"#, "invalid"),
         (.put, "/auth", "", "bad_request"), (.put, "/auth?enabled=perhaps", "", "bad_request"),
     ])
-    func `that make no sense are refused`(
+    func `invalid user, role and token requests are rejected`(
         _ method: HTTP.Method, _ target: String, _ body: String, _ code: String
     ) {
         #expect(immediate(method, target, body: body)?.code == code)
     }
 
-    @Test func `take no idempotency key where something is secret`() {
+    @Test func `requests that involve a password or token reject an idempotency key`() {
         let key = ["Idempotency-Key": "k"]
         #expect(
             immediate(.put, "/auth/users/a", key, body: #"{"password":"long enough"}"#)?.code == "bad_request"
@@ -183,7 +185,7 @@ func exampleRequests(adding extra: [String: String] = [:]) throws -> [HTTP.Reque
         #expect(immediate(.post, "/auth/tokens", key, body: "{}")?.code == "bad_request")
     }
 
-    @Test func `that nobody may send say who could`() throws {
+    @Test func `enabling auth needs an administrator, and a 401 lists the auth schemes`() throws {
         var fixture = Fixture()
         #expect(try fixture.answer(.put, "/auth?enabled=true", body: "").code == "no_administrator")
         #expect(try fixture.get("/auth")?.json["has_administrator"]?.serialized() == Array("false".utf8))

@@ -29,7 +29,7 @@ import Testing
         (.get, "/compact", 405, "method_not_allowed"),
         (.delete, "/", 405, "method_not_allowed"),
     ])
-    func `that lead nowhere say so`(
+    func `an unknown path or unsupported method returns the matching error`(
         _ method: HTTP.Method, _ target: String, _ status: Int, _ code: String
     ) throws {
         let response = try #require(immediate(method, target))
@@ -43,7 +43,7 @@ import Testing
         ("/members", "GET, HEAD, PUT, POST, OPTIONS"), ("/leader/transfer", "POST, OPTIONS"),
         ("*", "GET, HEAD, PUT, POST, DELETE, PATCH, OPTIONS"),
     ])
-    func `tell their methods`(_ target: String, _ allow: String) throws {
+    func `OPTIONS lists the allowed methods`(_ target: String, _ allow: String) throws {
         let response = try #require(immediate(.options, target))
         #expect(response.status == 204)
         #expect(response.fieldText("Allow") == allow)
@@ -56,7 +56,7 @@ import Testing
         ("/kv/%C3%A4", "ä"), ("/api/v1/kv/a%2fb", "a/b"), ("/kv/kv/a", "kv/a"),
         ("/kv/a;b=c:d@e", "a;b=c:d@e"),
     ])
-    func `take a key as it is, decoded once`(_ target: String, _ key: String) throws {
+    func `a key is percent-decoded once and not normalized`(_ target: String, _ key: String) throws {
         guard case .key(let query) = try read(target).target else {
             Issue.record("not one key")
             return
@@ -64,7 +64,7 @@ import Testing
         #expect(query.key == Array(key.utf8))
     }
 
-    @Test func `take keys of any bytes`() throws {
+    @Test func `a key may be non-UTF-8 bytes, but a member name may not`() throws {
         guard case .key(let query) = try read("/kv/%ff%c0%ae%ed%a0%80").target else {
             Issue.record("not one key")
             return
@@ -74,7 +74,7 @@ import Testing
         #expect(immediate(.get, "/members/a%0d%0ab")?.code == "bad_request")
     }
 
-    @Test func `bound keys and values exactly`() throws {
+    @Test func `key and value size limits are exact`() throws {
         let longest = String(repeating: "k", count: 4096)
         #expect(immediate(.get, "/kv/\(longest)") == nil)
         #expect(immediate(.get, "/kv/\(longest)k")?.code == "bad_key")
@@ -83,7 +83,7 @@ import Testing
         #expect(immediate(.put, "/kv/a", body: value + "v")?.status == 413)
     }
 
-    @Test func `name the metrics' label by the pattern, never by the path`() {
+    @Test func `the metrics label comes from the route pattern, never the path`() {
         #expect(api.planAndRoute(for: request(.get, "/kv/secret")).route?.entry.name == "getKey")
         #expect(api.planAndRoute(for: request(.get, "/api/v1/members/secret")).route?.entry.name == "member")
         #expect(api.planAndRoute(for: request(.get, "/kv/secret?nonsense")).route?.entry.name == "getKey")
@@ -91,31 +91,31 @@ import Testing
         for entry in RouteEntry.all { #expect(entry.pattern.hasPrefix("/")) }
     }
 
-    @Test func `need a body where a value is stored, though it may be empty`() {
+    @Test func `a put requires a body, which may be empty`() {
         #expect(immediate(.put, "/kv/a")?.code == "length_required")
         #expect(immediate(.put, "/kv/a", body: "") == nil)
         #expect(immediate(.put, "/kv/a", ["Transfer-Encoding": "chunked"]) == nil)
     }
 
-    @Test func `ignore the body of a read and of a delete`() throws {
+    @Test func `the body of a GET or DELETE is ignored`() throws {
         #expect(immediate(.get, "/kv/a", body: "ignored") == nil)
         #expect(try write(.delete, "/kv/a", body: "ignored").timeout == .seconds(5))
     }
 
     @Test(arguments: [("gzip", 415), ("br", 415), ("gzip, identity", 415), ("identity", 0)])
-    func `take no content encoding`(_ coding: String, _ status: Int) {
+    func `a Content-Encoding other than identity returns 415`(_ coding: String, _ status: Int) {
         let response = immediate(.put, "/kv/a", ["Content-Encoding": coding], body: "x")
         #expect(response?.status ?? 0 == status)
         if status == 415 { #expect(response?.fieldText("Accept-Encoding") == "identity") }
     }
 
-    @Test func `take any type for a value`() {
+    @Test func `a value may have any Content-Type`() {
         for type in ["text/plain", "application/x-www-form-urlencoded", "image/png", "nonsense"] {
             #expect(immediate(.put, "/kv/a", ["Content-Type": type], body: "x") == nil)
         }
     }
 
-    @Test func `trust no header that claims another method or sender`() {
+    @Test func `method-override and forwarding headers leave a GET a read`() {
         let fields = [
             "X-HTTP-Method-Override": "DELETE", "X-Forwarded-For": "10.0.0.1", "X-Real-IP": "10.0.0.1",
         ]

@@ -25,7 +25,7 @@ import Testing
         ("null", false), ("ftp://n2.example:7070", false), ("", false), ("http://ops.example", true),
         ("http://n2.example:7070, http://evil.example", false),
     ])
-    func `decide who may change something`(_ origin: String, _ isAllowed: Bool) throws {
+    func `only the same origin or a listed origin may write`(_ origin: String, _ isAllowed: Bool) throws {
         let api = api(cors: ["http://ops.example"])
         for (method, target) in [
             (HTTP.Method.put, "/kv/a"), (.post, "/kv/a?op=incr"), (.delete, "/kv/a"), (.post, "/messages/n1"),
@@ -42,7 +42,7 @@ import Testing
         #expect(answer(api.plan(for: request(.get, "/kv/a", ["Origin": origin]))) == nil)
     }
 
-    @Test func `let listed pages read answers, and no others`() throws {
+    @Test func `CORS response headers are sent only to listed origins`() throws {
         let api = api(cors: ["http://ops.example"])
         var fixture = Fixture()
         fixture.put("a", "1")
@@ -65,7 +65,7 @@ import Testing
         #expect(version.fieldText("Access-Control-Allow-Origin") == "http://x")
     }
 
-    @Test func `answer the question before a request across origins`() throws {
+    @Test func `a CORS preflight is granted only for a listed origin`() throws {
         let fields = ["Origin": "http://ops.example", "Access-Control-Request-Method": "PUT"]
         let response = try #require(
             answer(api(cors: ["http://ops.example"]).plan(for: request(.options, "/kv/a", fields))))
@@ -85,7 +85,7 @@ import Testing
         ("127.0.0.1.evil.example", false),
         ("localhost.evil.example:7070", false), ("", false), ("256.0.0.1", false),
     ])
-    func `answer only for hosts that are listed, if any are`(_ host: String, _ isAllowed: Bool) throws {
+    func `with a host allowlist, other Host headers return 421`(_ host: String, _ isAllowed: Bool) throws {
         let request = HTTP.Request(method: .get, target: "/version", fields: [("Host", host)])
         let response = try #require(answer(api(hosts: ["db.internal"]).plan(for: request)))
         #expect(response.status == (isAllowed ? 200 : 421))
@@ -93,7 +93,7 @@ import Testing
         #expect(answer(api().plan(for: request))?.status == 200)
     }
 
-    @Test func `put nothing into headers that would end them`() throws {
+    @Test func `control characters are escaped in response headers`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(.put, "/kv/a%0d%0aSet-Cookie:%20x=1", body: "1")
         #expect(response.fieldText("Set-Cookie") == nil)
@@ -104,7 +104,7 @@ import Testing
         #expect(evil.fieldText("Access-Control-Allow-Origin") == origin + "%01x")
     }
 
-    @Test func `refuse two Authorization headers`() throws {
+    @Test func `two Authorization headers are rejected`() throws {
         let fields = [("Host", "n2.example"), ("Authorization", "Bearer a"), ("authorization", "Bearer b")]
         let request = HTTP.Request(method: .get, target: "/version", fields: fields)
         #expect(answer(settings.api.plan(for: request))?.code == "bad_request")

@@ -7,14 +7,14 @@ import Testing
 
 private let json = ["Content-Type": "application/json"]
 
-@Suite struct `Lists of tasks` {
+@Suite struct `Task batches` {
     private func add(_ fixture: inout Fixture, _ tasks: String) throws -> HTTP.Response {
         let body = #"{"tasks":[\#(tasks)]}"#
         return try immediate(.post, "/tasks", json, body: body)
             ?? fixture.answer(.post, "/tasks", json, body: body)
     }
 
-    @Test func `come after each other by their names, in any order`() throws {
+    @Test func `tasks in a batch can depend on each other by name, in any order`() throws {
         var fixture = Fixture()
         let old = try fixture.answer(.post, "/tasks", json, body: #"{"kind":"old","dedupe":"d"}"#)
         let id = try #require(old.json["id"]?.string)
@@ -33,7 +33,7 @@ private let json = ["Content-Type": "application/json"]
         #expect(again.status == 200)
     }
 
-    @Test func `are refused as a whole, with what is wrong`() throws {
+    @Test func `a dependency cycle or invalid task rejects the whole batch with details`() throws {
         var fixture = Fixture()
         let circle = try add(
             &fixture,
@@ -65,7 +65,7 @@ private let json = ["Content-Type": "application/json"]
 }
 
 @Suite struct `Schedules` {
-    @Test func `are made, shown, changed and deleted`() throws {
+    @Test func `schedules can be created, read, updated and deleted`() throws {
         var fixture = Fixture()
         let body =
             #"{"cron":"*/5 * * * *","task":{"kind":"k","payload":{"a": 1},"priority":3},"overlap":"skip"}"#
@@ -105,7 +105,7 @@ private let json = ["Content-Type": "application/json"]
         (#"{"cron":"@daily","task":{"kind":"k","after":["t-1"]}}"#, "unknown_parameter", "task.after"),
         (#"{"chron":"@daily"}"#, "unknown_parameter", "chron"), (#"["#, "bad_json", ""),
     ])
-    func `are refused by name if they make no sense`(body: String, code: String, part: String) {
+    func `an invalid schedule is rejected with the reason`(body: String, code: String, part: String) {
         let refused = immediate(.put, "/schedules/s", json, body: body)
         #expect(refused?.code == code && refused?.text.contains(part) == true, "\(refused?.text ?? "taken")")
     }

@@ -16,7 +16,7 @@ import Testing
 
     private let id = RequestID(high: 1, low: 2)
 
-    @Test func `a step says what is taken, shown and sent`() throws {
+    @Test func `a step is parsed into consumed messages, new state and outgoing messages`() throws {
         let body = """
             {"take":["\(id)"], "state": {"x": [1]},
              "send":[{"to":"b","body":"10"},{"to":"n1","body_b64":"/w==","channel":"c","ordering":"fifo"}]}
@@ -62,11 +62,11 @@ import Testing
             "invalid"
         ),
     ])
-    func `a step that makes no sense is refused`(body: String, code: String) {
+    func `an invalid step is rejected`(body: String, code: String) {
         #expect(immediate(.post, "/participants/a/step", body: body)?.code == code)
     }
 
-    @Test func `a snapshot shows states, channels, and who is not in it`() throws {
+    @Test func `a global snapshot reports states, channels and whether it is complete`() throws {
         let plan = try view("/state/snapshot?timeout=2s")
         #expect(plan.view == .snapshot && plan.freshness.timeout == .seconds(2))
         var snapshot = GlobalSnapshot(id: GlobalSnapshotID(origin: NodeID(1), number: 255))

@@ -10,7 +10,7 @@ import Testing
         try fixture.answer(.post, "/tasks", ["Content-Type": "application/json"], body: body)
     }
 
-    @Test func `are added, claimed with a token, and completed once`() throws {
+    @Test func `a task is added, claimed with a token and completed once`() throws {
         var fixture = Fixture()
         let added = try add(&fixture, #"{"kind":"thumb","payload":{"f": "a.png"},"timeout_ms":500}"#)
         #expect(added.status == 201 && added.json["state"]?.string == "ready")
@@ -40,7 +40,7 @@ import Testing
         #expect(try fixture.get("/tasks/t-9999")?.code == "task_not_found")
     }
 
-    @Test func `come several at a time, fail, are released and called off`() throws {
+    @Test func `tasks can be claimed in batches, failed, released and cancelled`() throws {
         var fixture = Fixture()
         for kind in ["a", "b", "c"] { _ = try add(&fixture, #"{"kind":"\#(kind)","priority":1}"#) }
         let claimed = try fixture.answer(.post, "/tasks/claim?worker=w&max=2")
@@ -68,7 +68,7 @@ import Testing
         #expect(lost.json["cause"]?.string == "dependency_failed" && lost.json["dependency"]?.string == id)
     }
 
-    @Test func `are listed in pages by state and kind`() throws {
+    @Test func `tasks are listed in pages, filtered by state and kind`() throws {
         var fixture = Fixture()
         for number in 0..<5 { _ = try add(&fixture, #"{"kind":"k\#(number % 2)"}"#) }
         let first = try #require(try fixture.get("/tasks?kind=k0&state=ready&limit=2"))
@@ -78,7 +78,7 @@ import Testing
         #expect(second.json["items"]?.elements?.count == 1 && second.json["next"] == nil)
     }
 
-    @Test func `go to workers that have the labels, up to their capacity`() throws {
+    @Test func `tasks go to workers with matching labels, up to their capacity`() throws {
         var fixture = Fixture()
         let made = try fixture.answer(.put, "/workers/w1?ttl=30s&capacity=1&labels=ssd,gpu")
         #expect(made.status == 201 && made.json["labels"]?.elements?.map(\.string) == ["gpu", "ssd"])
@@ -94,7 +94,7 @@ import Testing
         #expect(try fixture.answer(.delete, "/workers/w1").code == "worker_not_found")
     }
 
-    @Test func `are refused by name if nothing good can come of them`() throws {
+    @Test func `invalid task requests are rejected with the matching error code`() throws {
         var fixture = Fixture()
         for (body, code) in [
             (#"{}"#, "invalid"), (#"{"kind":""}"#, "invalid"), (#"{"kind":"a","after":["t-99"]}"#, "invalid"),
@@ -122,7 +122,7 @@ import Testing
         #expect(immediate(.put, "/workers/w?capacity=0")?.status == 400)
     }
 
-    @Test func `tell the node for what a claim waits`() throws {
+    @Test func `a waiting claim is retried only when a task of its kind is available`() throws {
         var fixture = Fixture()
         let any = try write(.post, "/tasks/claim?worker=w&wait=20s")
         #expect(any.retry?.row == RowKey(.taskLane) && any.retry?.wait == .seconds(20))

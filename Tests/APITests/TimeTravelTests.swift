@@ -19,7 +19,7 @@ import Testing
         return fixture
     }
 
-    @Test func `a key at an instant tells its revision and time`() throws {
+    @Test func `a read at a timestamp reports the revision and its time`() throws {
         let response = try #require(try fixture.get("/kv/a/x?at=\(instant(2))"))
         #expect(response.status == 200)
         #expect(response.text == "1")
@@ -34,7 +34,7 @@ import Testing
         "1970-01-01T01:00:00.003%2B01:00", "1970-01-01T01:00:00.003+01:00", "1969-12-31t23:00:00.0039-01:00",
         "1970-01-01T00:00:00.003999Z",
     ])
-    func `an instant may have an offset and any fraction`(text: String) throws {
+    func `a timestamp may have a UTC offset and any number of fractional digits`(text: String) throws {
         let response = try #require(try fixture.get("/kv/a/x?meta&at=\(text)"))
         #expect(response.json["revision"]?.integer == 4)
         #expect(response.fieldText("Parley-Revision-Time") == instant(3))
@@ -45,28 +45,28 @@ import Testing
         "1970-13-01T00:00:00Z", "1970-01-01T24:00:00Z", "1970-01-01T00:00:00.Z", "1970-01-01T00:00:00Zx",
         "1970-01-01T00:00:00+1:00",
     ])
-    func `what is no instant is refused by name`(text: String) throws {
+    func `a malformed timestamp is rejected, naming the parameter`(text: String) throws {
         let response = try #require(immediate(.get, "/kv/a?at=\(text)"))
         #expect(response.code == "bad_request")
         #expect(response.json["parameter"]?.string == "at")
     }
 
     @Test(arguments: ["rev=2", "after=2", "wait=1s"])
-    func `at excludes other ways to choose a revision`(other: String) throws {
+    func `the at parameter cannot be combined with rev, after or wait`(other: String) throws {
         for path in ["/kv/a", "/kv"] {
             let response = try #require(immediate(.get, "\(path)?at=\(instant(1))&\(other)"))
             #expect(response.code == "bad_request")
         }
     }
 
-    @Test func `an instant in the future is refused and tells the time`() throws {
+    @Test func `a future timestamp is rejected with the current time`() throws {
         let response = try #require(try fixture.get("/kv/a/x?at=\(instant(6))"))
         #expect(response.code == "future_revision")
         #expect(response.json["parameter"]?.string == "at")
         #expect(response.json["time"]?.string == instant(5))
     }
 
-    @Test func `an instant that was compacted away is refused and tells the oldest one`() throws {
+    @Test func `a compacted timestamp is rejected with the oldest available time`() throws {
         var fixture = fixture
         fixture.apply(.compact(Revision(4)))
         let response = try #require(try fixture.get("/kv/a/x?at=\(instant(2))"))
@@ -77,7 +77,7 @@ import Testing
         #expect(try fixture.get("/kv/a/x?at=\(oldest)")?.status == 200)
     }
 
-    @Test func `a list at an instant stays there from page to page`() throws {
+    @Test func `a list at a timestamp keeps its revision across pages`() throws {
         var fixture = fixture
         let first = try #require(try fixture.get("/kv?prefix=a/&limit=1&at=\(instant(3))"))
         #expect(first.json["revision"]?.integer == 4)
@@ -91,14 +91,14 @@ import Testing
             immediate(.get, "/kv?prefix=a/&limit=1&cursor=\(next)&at=\(instant(3))")?.code == "bad_request")
     }
 
-    @Test func `lines of an instant are streamed`() throws {
+    @Test func `a list at a timestamp can be streamed as NDJSON`() throws {
         let response = try #require(
             try fixture.get("/kv?prefix=a/&at=\(instant(2))", ["Accept": "application/x-ndjson"]))
         #expect(response.lines.map { $0["key"]?.string } == ["a/x", "a/y"])
         #expect(response.fieldText("Parley-Revision-Time") == instant(2))
     }
 
-    @Test func `a history ends at an instant, over its pages`() throws {
+    @Test func `a key's history stops at the given timestamp, across pages`() throws {
         var fixture = fixture
         let all = try #require(try fixture.get("/kv/a/y?history"))
         #expect(all.json["items"]?.elements?.map { $0["type"]?.string } == ["put", "delete"])
@@ -113,7 +113,7 @@ import Testing
         #expect(rest.json["items"]?.elements?.map { $0["revision"]?.integer } == [4])
     }
 
-    @Test func `a history names the lease of a version and of a deletion`() throws {
+    @Test func `a key's history names the lease behind a put and a deletion`() throws {
         var fixture = Fixture()
         let put = try fixture.answer(.put, "/kv/k?ttl=30s", body: "v")
         let lease = try #require(put.json["lease"]?.string)
@@ -126,7 +126,7 @@ import Testing
 
     // MARK: Diffs
 
-    @Test func `a difference tells old and new, by revisions or instants`() throws {
+    @Test func `a diff between revisions or timestamps reports old and new values`() throws {
         let fixture = fixture
         for duration in ["from=3&to=6", "from=\(instant(2))&to=\(instant(5))", "from=3"] {
             let response = try #require(try fixture.get("/diff?prefix=a/&\(duration)"))
@@ -145,7 +145,7 @@ import Testing
         }
     }
 
-    @Test func `pages of a difference stay at their two revisions`() throws {
+    @Test func `all pages of a diff use the same two revisions`() throws {
         var fixture = fixture
         let first = try #require(try fixture.get("/diff?prefix=a/&from=3&limit=1&keys"))
         #expect(first.json["items"]?[0]?["value"] == nil)
@@ -166,14 +166,14 @@ import Testing
         ("from=2&to=99", "future_revision"), ("from=yesterday", "bad_request"), ("from=0", "bad_request"),
         ("from=2&too=3", "unknown_parameter"),
     ])
-    func `a difference without sense is refused`(query: String, code: String) throws {
+    func `an invalid diff request is rejected`(query: String, code: String) throws {
         let response = try immediate(.get, "/diff?\(query)") ?? fixture.get("/diff?\(query)")
         #expect(response?.code == code)
     }
 
     // MARK: Compaction
 
-    @Test func `how much is kept can be changed in part and looked at`() throws {
+    @Test func `history retention settings can be patched and read back`() throws {
         var fixture = fixture
         let changed = try fixture.answer(
             .patch, "/compaction?max_age=1h&min_revisions=5&max_revisions=1000&max_bytes=1048576")
@@ -195,11 +195,11 @@ import Testing
         ("?max_revisions=0", "bad_request"), ("?max_bytes=1", "bad_request"),
         ("?max_revision=5", "unknown_parameter"),
     ])
-    func `a change that can't be is refused`(query: String, code: String) {
+    func `invalid retention settings are rejected`(query: String, code: String) {
         #expect(immediate(.patch, "/compaction\(query)")?.code == code)
     }
 
-    @Test func `to keep more at least than at most is refused`() throws {
+    @Test func `max_revisions below min_revisions is rejected`() throws {
         var fixture = fixture
         #expect(try fixture.answer(.patch, "/compaction?max_revisions=100").code == "invalid")
     }

@@ -4,20 +4,20 @@ import JSON
 import Primitives
 import Testing
 
-@Suite struct `Traces of the callers` {
+@Suite struct `Trace context propagation` {
     static let parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 
     private func read(_ fields: [(name: String, value: String)]) -> TraceContext? {
         api.trace(of: HTTP.Request(method: .get, target: "/kv/a", fields: fields))
     }
 
-    @Test func `are read whatever the case of the names`() throws {
+    @Test func `trace header names are case-insensitive`() throws {
         let trace = try #require(read([("TraceParent", Self.parent), ("TRACESTATE", "congo=1")]))
         #expect(trace.traceparent == Self.parent)
         #expect(trace.state == "congo=1")
     }
 
-    @Test func `are not invented`() {
+    @Test func `a missing, malformed or repeated traceparent yields no trace`() {
         #expect(read([]) == nil)
         #expect(read([("tracestate", "congo=1")]) == nil)
         #expect(read([("traceparent", "malformed"), ("tracestate", "congo=1")]) == nil)
@@ -25,7 +25,7 @@ import Testing
         #expect(read([("traceparent", Self.parent), ("traceparent", Self.parent)]) == nil)
     }
 
-    @Test func `bring their state in one piece, unless it is too long or not text`() {
+    @Test func `tracestate headers are joined, and dropped if too long or not ASCII`() {
         func state(_ values: [String]) -> String? {
             read([("traceparent", Self.parent)] + values.map { ("tracestate", $0) })?.state
         }
@@ -37,7 +37,7 @@ import Testing
         #expect(state(["a=ü"]) == "")
     }
 
-    @Test func `are told in the answer`() throws {
+    @Test func `the response carries a traceparent header`() throws {
         let trace = try #require(read([("traceparent", Self.parent)]))
         var response = HTTP.Response(status: 200)
         api.add(trace.child(7), to: &response)
@@ -45,7 +45,7 @@ import Testing
             response.fieldText("traceparent") == "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000007-01")
     }
 
-    @Test func `come with messages`() throws {
+    @Test func `inbox messages include their trace context`() throws {
         var status = NodeStatus()
         let trace = try #require(read([("traceparent", Self.parent), ("tracestate", "a=1")]))
         let time = WallTime(milliseconds: 0)
@@ -59,7 +59,7 @@ import Testing
         #expect(items["items"]?[1]?["traceparent"] == nil && items["items"]?[1]?["tracestate"] == nil)
     }
 
-    @Test func `may be sent and read by pages of allowed origins`() throws {
+    @Test func `CORS lets allowed origins send and read trace headers`() throws {
         var settings = settings
         settings.corsOrigins = ["http://ops.example"]
         let fields = ["Origin": "http://ops.example", "Access-Control-Request-Method": "PUT"]

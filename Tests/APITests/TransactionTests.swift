@@ -6,7 +6,7 @@ import Store
 import Testing
 
 @Suite struct `Transactions` {
-    @Test func `answer what each operation did, at one revision`() throws {
+    @Test func `a transaction returns each operation's result at one revision`() throws {
         var fixture = Fixture()
         fixture.put("a", "10")
         fixture.put("b", "1")
@@ -31,7 +31,7 @@ import Testing
                 + #""create_revision":2,"version":2}],"more":true}}]}"# + "\n")
     }
 
-    @Test func `without else answer 412 with what was found instead`() throws {
+    @Test func `failed guards without an else branch return 412 with the actual values`() throws {
         var fixture = Fixture()
         fixture.put("a", "1")
         let body = #"""
@@ -64,7 +64,7 @@ import Testing
         return response
     }
 
-    @Test func `that only read, and dry runs, are reads`() throws {
+    @Test func `read-only and dry-run transactions are served as reads`() throws {
         var fixture = Fixture()
         fixture.put("a", "1")
         let get = #"{"then":[{"get":{"key":"a"}}]}"#
@@ -112,7 +112,7 @@ import Testing
             (#"{"if":[{"key":"a","revision":-1}],"then":[]}"#, 400, "bad_json", nil),
             (#"{"then":[{"put":{"key":"a","value":"1"}},{"delete":{"key":"a"}}]}"#, 422, "invalid", nil),
         ] as [(String, Int, String, String?)])
-    func `that make no sense are refused with the place`(
+    func `an invalid transaction is rejected with the field path`(
         _ body: String, _ status: Int, _ code: String, _ field: String?
     ) throws {
         let response = try #require(immediate(.post, "/txn", body: body))
@@ -120,14 +120,14 @@ import Testing
         #expect(response.json["errors"]?[0]?["field"]?.string == field, "\(response.text)")
     }
 
-    @Test func `name unknown members, and conditions that they do not take`() throws {
+    @Test func `unknown fields and conditional headers are rejected`() throws {
         let unknown = try #require(immediate(.post, "/txn", body: #"{"then":[{"putt":{}}]}"#))
         #expect(unknown.code == "unknown_parameter" && unknown.json["nearest"]?.string == "put")
         #expect(unknown.json["parameter"]?.string == "then[0].putt")
         #expect(immediate(.post, "/txn", ["If-Match": "*"], body: "{}")?.status == 400)
     }
 
-    @Test func `are bounded`() throws {
+    @Test func `a transaction is limited to 128 operations and 8 nesting levels`() throws {
         func body(_ count: Int) -> String {
             let get = #"{"get":{"key":"a"}}"#
             return #"{"then":["# + Array(repeating: get, count: count).joined(separator: ",") + "]}"
@@ -150,7 +150,7 @@ import Testing
         #expect(immediate(.post, "/txn", body: half)?.code == "invalid")
     }
 
-    @Test func `whose operation fails change nothing and name it`() throws {
+    @Test func `a failed operation aborts the transaction and is named in the error`() throws {
         var fixture = Fixture()
         fixture.put("text", "x")
         let response = try fixture.answer(

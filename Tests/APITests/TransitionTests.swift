@@ -15,7 +15,7 @@ import WatchProtocol
         return request
     }
 
-    @Test func `are followed as lines, or as server-sent events`() throws {
+    @Test func `transitions are streamed as NDJSON or server-sent events`() throws {
         let all = try ask("/transitions")
         #expect(
             all.query == TransitionQuery() && all.format == .lines && all.maximum == nil && all.wait == nil)
@@ -38,11 +38,13 @@ import WatchProtocol
         ("/transitions?wait=soon", "bad_duration"), ("/transitions?topic=t", "unknown_parameter"),
         ("/spec/paxos", "no_such_route"), ("/spec/%ff", "bad_request"),
         ("/spec?algorithm=x", "unknown_parameter"),
-    ]) func `that make no sense are refused by name`(_ target: String, _ code: String) {
+    ]) func `invalid transition queries are rejected with the matching error code`(
+        _ target: String, _ code: String
+    ) {
         #expect(immediate(.get, target)?.code == code)
     }
 
-    @Test func `an algorithm that is not there is answered with those that are`() throws {
+    @Test func `an unknown algorithm is rejected with the list of known ones`() throws {
         let detail = try #require(immediate(.get, "/transitions?algorithm=locks")?.json["detail"]?.string)
         #expect(detail.contains("did you mean lock?") && detail.contains("membership, clock, lease, lock"))
     }
@@ -53,7 +55,7 @@ import WatchProtocol
         details: [("owner", .text("me")), ("token", .number(51))],
         time: WallTime(milliseconds: 0), hybrid: HybridTime(WallTime(milliseconds: 5), 3))
 
-    @Test func `have a line each, with their cause and clock`() throws {
+    @Test func `each transition is one line with its states and timestamps`() throws {
         let line = try JSONValue(parsing: api.line(of: record, .lines))
         #expect(line["id"]?.string == "18f2a-7" && line["node"]?.string == "n2")
         #expect(line["subject"]?.string == "cr\"on" && line["token"]?.integer == 51)
@@ -64,7 +66,7 @@ import WatchProtocol
         #expect(event.hasPrefix("id: 18f2a-7\nevent: transition\ndata: {") && event.hasSuffix("}\n\n"))
     }
 
-    @Test func `say what an algorithm is`() throws {
+    @Test func `/spec describes each algorithm's states, transitions and messages`() throws {
         let all = try #require(immediate(.get, "/spec")?.json["items"]?.elements)
         #expect(all.map { $0["name"]?.string } == ["membership", "clock", "lease", "lock"])
         let lock = try #require(immediate(.get, "/spec/lock")?.json)

@@ -18,8 +18,8 @@ private func watch(
 
 private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
 
-@Suite struct `A watch's request` {
-    @Test func `says what is to be told`() throws {
+@Suite struct `Watch requests` {
+    @Test func `query parameters select the watched range and event filters`() throws {
         let one = try watch(.get, "/watch?key=a%2Fb&prev&only=delete&keys")
         #expect(
             one.filter.format == .lines && one.start == .now && one.maxRevisions == nil && one.wait == nil)
@@ -34,7 +34,7 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
                 == KeyRange(start: bytes("a"), end: bytes("c")))
     }
 
-    @Test func `says where it begins and ends`() throws {
+    @Test func `query parameters set where a watch starts and when it ends`() throws {
         #expect(try watch(.get, "/watch?from=7").start == .from(Revision(7)))
         #expect(try watch(.get, "/watch?snapshot").start == .snapshot)
         let bounded = try watch(.get, "/watch?max=3&wait=30s&bookmarks=2s")
@@ -44,19 +44,19 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(try watch(.get, "/watch", ["Prefer": "wait=5"]).wait == .seconds(5))
     }
 
-    @Test func `goes on behind the last event, whatever its URL says`() throws {
+    @Test func `Last-Event-ID resumes a watch and overrides the start in the URL`() throws {
         for target in ["/watch", "/watch?from=3", "/watch?snapshot"] {
             #expect(try watch(.get, target, ["Last-Event-ID": "43"]).start == .from(Revision(44)))
         }
         #expect(try watch(.get, "/watch", ["Last-Event-ID": "0"]).start == .from(Revision(1)))
     }
 
-    @Test func `may want server-sent events`() throws {
+    @Test func `Accept selects server-sent events or NDJSON`() throws {
         #expect(try watch(.get, "/watch", ["Accept": "text/event-stream"]).filter.format == .events)
         #expect(try watch(.get, "/watch", ["Accept": "*/*"]).filter.format == .lines)
     }
 
-    @Test func `may name many ranges`() throws {
+    @Test func `a POST body can name several ranges to watch`() throws {
         let request = try watch(
             .post, "/watch?prev",
             body:
@@ -80,12 +80,14 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         ("/watch?wait=soon", "bad_duration"), ("/watch?bookmarks=1ms", "bad_duration"),
         ("/watch?rev=3", "unknown_parameter"), ("/watch?prefx=a", "unknown_parameter"),
     ])
-    func `is refused by name if it makes no sense`(_ target: String, _ code: String) {
+    func `invalid watch parameters are rejected with the matching error code`(
+        _ target: String, _ code: String
+    ) {
         #expect(immediate(.get, target)?.code == code)
     }
 
     @Test(arguments: ["", "x", "-1", "1.5", "18446744073709551615", "99999999999999999999"])
-    func `with an id that no event has is refused`(_ id: String) {
+    func `a malformed Last-Event-ID is rejected`(_ id: String) {
         #expect(immediate(.get, "/watch", ["Last-Event-ID": id])?.code == "bad_request")
     }
 
@@ -97,11 +99,11 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         (#"{"watches":[{"prefx":"a"}]}"#, "unknown_parameter"), (#"{"watch":[]}"#, "unknown_parameter"),
         (#"{"watches":[{"key":1}]}"#, "bad_json"), (#"{"watches":["#, "bad_json"),
     ])
-    func `with a body that makes no sense is refused`(_ body: String, _ code: String) {
+    func `an invalid watch body is rejected`(_ body: String, _ code: String) {
         #expect(immediate(.post, "/watch", body: body)?.code == code)
     }
 
-    @Test func `has a bounded number of ranges`() {
+    @Test func `a watch is limited to 128 ranges`() {
         func body(_ count: Int) -> String {
             "{\"watches\":[" + (0..<count).map { "{\"key\":\"\($0)\"}" }.joined(separator: ",") + "]}"
         }
@@ -110,8 +112,8 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
     }
 }
 
-@Suite struct `A watch's answer` {
-    @Test func `begins at once, with the revision that it starts behind`() throws {
+@Suite struct `Watch responses` {
+    @Test func `a watch sends its headers immediately, with the revision it starts after`() throws {
         var fixture = Fixture()
         fixture.put("a", "1")
         let head = try #require(try fixture.get("/watch?prefix="))
@@ -124,13 +126,13 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(events.text == "retry: 1000\n\n")
     }
 
-    @Test func `has no body for HEAD, and ends`() throws {
+    @Test func `HEAD on a watch completes with no body`() throws {
         let fixture = Fixture()
         let head = try #require(try fixture.head("/watch?prefix="))
         #expect(head.status == 200 && head.body.isEmpty)
     }
 
-    @Test func `is 410 where history was dropped, with the first revision that there is`() throws {
+    @Test func `a watch from a compacted revision returns 410 with the first available revision`() throws {
         var fixture = Fixture()
         for number in 1...5 { fixture.put("a", "\(number)") }
         fixture.apply(.compact(Revision(4)))
@@ -144,7 +146,7 @@ private func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         #expect(try fixture.get("/watch", ["Last-Event-ID": "4"])?.status == 200)
     }
 
-    @Test func `tells an error on the stream as the stream's form has it`() throws {
+    @Test func `a mid-stream error is encoded in the stream's format`() throws {
         let fixture = Fixture()
         let line = api.compactedLine(Revision(4), Revision(9), .lines, context: fixture.context)
         let problem = try JSONValue(parsing: line)["error"]

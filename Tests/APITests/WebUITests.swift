@@ -13,7 +13,7 @@ import Testing
         try FileManager.default.contentsOfDirectory(atPath: directory.path()).sorted()
     }
 
-    @Test func `has each file as it stands in the repository, all of them under 200 kB`() throws {
+    @Test func `UI files are served as in the repository and total under 200 kB`() throws {
         var size = 0
         for name in try Self.names() {
             let response = try #require(immediate(.get, "/ui/\(name)"))
@@ -25,7 +25,7 @@ import Testing
         #expect(size > 50_000 && size < 200_000)
     }
 
-    @Test func `loads nothing from elsewhere, and runs no script but its own`() throws {
+    @Test func `UI files have a same-origin content security policy and no HTML injection sinks`() throws {
         for name in try Self.names() {
             let response = try #require(immediate(.get, "/ui/\(name)"))
             let policy = try #require(response.fieldText("Content-Security-Policy"))
@@ -43,7 +43,9 @@ import Testing
         ("/ui/", "text/html; charset=utf-8"), ("/ui/main.js", "text/javascript; charset=utf-8"),
         ("/ui/style.css", "text/css; charset=utf-8"), ("/ui/icon.svg", "image/svg+xml"),
     ])
-    func `is asked for anew, and sent if it is another one`(_ path: String, _ type: String) throws {
+    func `UI files are revalidated by ETag and return 304 when unchanged`(_ path: String, _ type: String)
+        throws
+    {
         let response = try #require(immediate(.get, path))
         #expect(response.fieldText("Content-Type") == type)
         #expect(response.fieldText("Cache-Control") == "no-cache")
@@ -56,7 +58,7 @@ import Testing
         #expect(immediate(.head, path)?.status == 200)
     }
 
-    @Test func `is where browsers are led, and nobody else`() throws {
+    @Test func `GET / redirects only browsers to the UI`() throws {
         let browser = ["Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"]
         let led = try #require(immediate(.get, "/", browser))
         #expect(led.status == 302 && led.fieldText("Location") == "/ui/" && led.fieldText("Vary") == "Accept")
@@ -70,12 +72,14 @@ import Testing
     }
 }
 
-@Suite struct `Files for monitoring` {
+@Suite struct `Monitoring files` {
     private static let directory = URL(filePath: #filePath).deletingLastPathComponent()
         .appending(path: "../../Sources/Server/CWebUI/monitoring").standardized
 
     @Test(arguments: [("alerts.yaml", "application/yaml"), ("dashboard.json", "application/json")])
-    func `are served as they stand in the repository`(_ name: String, _ type: String) throws {
+    func `alerts and dashboard are byte-identical to the files in the repository`(
+        _ name: String, _ type: String
+    ) throws {
         let response = try #require(immediate(.get, "/\(name)"))
         #expect(response.status == 200 && response.fieldText("Content-Type") == type)
         let isSame = try response.body == Array(Data(contentsOf: Self.directory.appending(path: name)))

@@ -6,7 +6,7 @@ import Store
 import Testing
 
 @Suite struct `Writes` {
-    @Test func `of a new key answer 201 with everything a client needs`() throws {
+    @Test func `creating a key returns 201 with its revision, ETag and Location`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(.put, "/kv/config/db%20x", body: "host=db1")
         #expect(response.status == 201)
@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test(arguments: ["a", "a b", "ä", "a\"b", "a\\b", "<script>", "a\u{7f}b", "a\tb", "日本/ключ"])
-    func `have the same body by the short way and by the long one`(_ key: String) throws {
+    func `the fast path and the general path render the same response body`(_ key: String) throws {
         var encoded: [UInt8] = []
         PercentEncoding.encode(key.utf8, into: &encoded)
         let target = "/kv/" + String(decoding: encoded, as: UTF8.self)
@@ -39,7 +39,7 @@ import Testing
         #expect(short.json["key"]?.string == key)
     }
 
-    @Test func `tell keys that are no text in base 64`() throws {
+    @Test func `a non-UTF-8 key is base64-encoded in the response`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(
             .put,
@@ -49,7 +49,7 @@ import Testing
         #expect(response.fieldText("Location") == "/kv/%FF%01")
     }
 
-    @Test func `tell what was there before, if asked`() throws {
+    @Test func `prev returns the previous value on put and delete`() throws {
         var fixture = Fixture()
         fixture.put("a", "old")
         let put = try fixture.answer(.put, "/kv/a?prev", body: "new")
@@ -69,7 +69,9 @@ import Testing
         ("If-Match", "\"042\"", .revision(Revision(.max))),
         ("If-Match", "\"abc\"", .revision(Revision(.max))), ("If-Match", "\"\"", .revision(Revision(.max))),
     ])
-    func `become conditional by a header`(_ name: String, _ value: String, _ guarded: Precondition) throws {
+    func `If-Match and If-None-Match become write preconditions`(
+        _ name: String, _ value: String, _ guarded: Precondition
+    ) throws {
         let put = try write(.put, "/kv/a", [name: value], body: "x")
         #expect(
             put.operation(at: Revision(1))
@@ -82,13 +84,13 @@ import Testing
         ("If-Match", "\"1\","), ("If-Match", "w/\"1\""), ("If-Match", "\"1\" \"2\""), ("If-Match", "\"a b\""),
         ("If-Match", "* "), ("If-None-Match", "\"42\""), ("If-None-Match", "**"),
     ])
-    func `with a condition that can't be are refused`(_ name: String, _ value: String) throws {
+    func `an invalid conditional header is rejected`(_ name: String, _ value: String) throws {
         if value == "* " { return }  // The HTTP parser trims white space around header values.
         let response = try #require(immediate(.put, "/kv/a", [name: value], body: "x"))
         #expect(response.code == "bad_request")
     }
 
-    @Test func `never have two conditions, of which one would be dropped`() {
+    @Test func `multiple or unsupported preconditions are rejected, never dropped`() {
         #expect(immediate(.put, "/kv/a?if_rev=1", ["If-Match": "\"1\""], body: "")?.code == "bad_request")
         #expect(immediate(.put, "/kv/a?if_rev=1&if_absent", body: "")?.code == "bad_request")
         let both = ["If-Match": "*", "If-None-Match": "*"]
@@ -98,7 +100,7 @@ import Testing
         #expect(immediate(.delete, "/kv?prefix=a", ["If-Match": "\"1\""])?.code == "bad_request")
     }
 
-    @Test func `whose condition does not hold say where the key is`() throws {
+    @Test func `a failed precondition returns 412 with the key's current revision`() throws {
         var fixture = Fixture()
         fixture.put("foo", "1")
         let response = try fixture.answer(.put, "/kv/foo", ["If-Match": "\"42\""], body: "2")
@@ -128,7 +130,7 @@ import Testing
         #expect(try fixture.answer(.delete, "/kv/foo?if_rev=3").status == 200)
     }
 
-    @Test func `delete only what exists if they must`() throws {
+    @Test func `a delete with must_exist returns 404 for a missing key`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(.delete, "/kv/a%0ab?must_exist")
         #expect(response.status == 404)
@@ -157,7 +159,7 @@ import Testing
         }
     }
 
-    @Test func `delete ranges, but everything only on demand`() throws {
+    @Test func `ranges can be deleted, but deleting all keys requires all=true`() throws {
         var fixture = Fixture()
         for key in ["a/1", "a/2", "b"] { fixture.put(key, "x") }
         #expect(try fixture.answer(.delete, "/kv?prefix=a/").text == #"{"deleted":2,"revision":5}"# + "\n")
@@ -168,7 +170,7 @@ import Testing
         #expect(try fixture.answer(.delete, "/kv?start=a&end=b").json["deleted"]?.integer == 0)
     }
 
-    @Test func `compact, and say when there is nothing to compact`() throws {
+    @Test func `/compact compacts history and rejects compacted or future revisions`() throws {
         var fixture = Fixture()
         for number in 0..<10 { fixture.put("a", String(number)) }
         #expect(try fixture.answer(.post, "/compact?revision=5").text == #"{"compact_revision":5}"# + "\n")
@@ -183,7 +185,7 @@ import Testing
         #expect(immediate(.post, "/compact?keep=1&revision=1")?.code == "bad_request")
     }
 
-    @Test func `answer without a body if asked`() throws {
+    @Test func `Prefer: return=minimal omits the response body`() throws {
         var fixture = Fixture()
         let response = try fixture.answer(.put, "/kv/a", ["Prefer": "return=minimal"], body: "1")
         #expect(response.status == 201)
@@ -192,7 +194,7 @@ import Testing
         #expect(response.fieldText("Preference-Applied") == "return=minimal")
     }
 
-    @Test func `explain themselves`() throws {
+    @Test func `explain reports a write's stage timings and leader`() throws {
         var fixture = Fixture()
         let plan = try write(.put, "/kv/a?explain", body: "1")
         let outcome = fixture.apply(plan.operation(at: .zero))
@@ -211,7 +213,7 @@ import Testing
         #expect(response.json["explain"]?["acknowledged_by"]?.elements?.compactMap(\.string) == ["n1", "n3"])
     }
 
-    @Test func `are redirected to the leader with their whole target`() throws {
+    @Test func `a redirect to the leader preserves the path and query`() throws {
         let plan = try write(.put, "/kv/a%2Fb?redirect=1&prev", body: "1")
         let response = api.redirect(target: plan.target, traits: plan.traits, context: Fixture().context)
         #expect(response.status == 307)

@@ -13,7 +13,7 @@ import Testing
             clocks: clocks)
     }
 
-    @Test func `a clock that was set to next year is corrected by the others, and believed again`() {
+    @Test func `a clock set a year ahead is corrected by its peers, and trusted again once reset`() {
         var trust = ClockGuard()
         let near = agreement([-300...200, -100...400], of: 3)
         #expect(trust.check(near, at: start, clock: 0) == nil)
@@ -26,13 +26,13 @@ import Testing
         #expect(trust.correction == 0)
     }
 
-    @Test func `one clock of three that is wrong corrects nobody else`() {
+    @Test func `one wrong peer clock out of three causes no local correction`() {
         var trust = ClockGuard()
         #expect(trust.check(agreement([year...year + 10, -50...50], of: 3), at: start, clock: 0) == nil)
         #expect(trust.correction == 0)
     }
 
-    @Test func `two clocks can't tell which is wrong, and who hears from nobody believes its own`() {
+    @Test func `the local clock is trusted with only two clocks, or after an hour without peers`() {
         var trust = ClockGuard()
         #expect(trust.check(agreement([year...year + 10], of: 2), at: start, clock: 0) == nil)
         #expect(trust.check(agreement([year...year + 10], of: 3), at: start, clock: 0) == nil)
@@ -47,7 +47,7 @@ import Testing
         #expect(trust.correction == 0 && !trust.isConfirmed)
     }
 
-    @Test func `a clock that is set while too few others are heard is not followed`() {
+    @Test func `a wall-clock jump is ignored while too few peers are reachable`() {
         var trust = ClockGuard()
         #expect(!trust.isConfirmed)
         #expect(trust.check(agreement([-50...50, -50...50], of: 3), at: start, clock: 0) == nil)
@@ -57,7 +57,7 @@ import Testing
         #expect(trust.check(nil, at: start + .seconds(2), clock: 2_000_000) == .agreed)
     }
 
-    @Test func `around the bound it does not waver`() {
+    @Test func `the clock guard does not flap around the maximum offset`() {
         var trust = ClockGuard()
         func all(_ offset: Int64) -> ClockAgreement? { agreement([offset...offset, offset...offset], of: 3) }
         #expect(trust.check(all(ClockGuard.maxOffset), at: start, clock: 0) == nil)
@@ -68,7 +68,7 @@ import Testing
         #expect(trust.check(all(-ClockGuard.maxOffset), at: start, clock: 0) == nil)
     }
 
-    @Test func `it is judged twice a second, and at once when the clock was set`() {
+    @Test func `the clock is checked twice a second, and immediately after a jump`() {
         var trust = ClockGuard()
         #expect(trust.isDue(at: start, clock: 0))
         _ = trust.check(nil, at: start, clock: 7_000_000)

@@ -11,7 +11,7 @@ import Testing
     private let origin: Int64 = 1_700_000_000_000_000
     private func wall(_ now: Instant) -> Int64 { origin + now.nanoseconds / 1_000 }
 
-    @Test func `a round trip bounds the difference`() throws {
+    @Test func `a round trip bounds the peer's clock offset`() throws {
         var offsets = PeerOffsets()
         // The peer is 5 ms ahead, and responds 100 µs after the request was sent.
         offsets.record(
@@ -23,7 +23,7 @@ import Testing
         #expect(offsets.offset(of: NodeID(3), at: at(1_400), wall: wall(at(1_400))) == nil)
     }
 
-    @Test func `what is old tells less, and at last nothing`() throws {
+    @Test func `an offset's error grows with age, and the offset expires after five minutes`() throws {
         var offsets = PeerOffsets()
         offsets.record(ClockExchange(sentAt: at(0), receivedAt: at(200), peerClock: origin), with: NodeID(2))
         func error(_ seconds: Int) -> Int64? {
@@ -37,7 +37,7 @@ import Testing
         #expect(error(301) == nil)
     }
 
-    @Test func `a step of either clock is seen at once`() throws {
+    @Test func `a step of the local or the peer's clock is detected immediately`() throws {
         var offsets = PeerOffsets()
         for index in 0..<5 {
             let asked = index * 1_000
@@ -58,7 +58,7 @@ import Testing
         #expect(abs(found.estimate + 3_600_000_000) <= 101)
     }
 
-    @Test func `an exchange that took too long, or went backwards, tells nothing`() {
+    @Test func `an exchange with a too long or negative round trip is ignored`() {
         var offsets = PeerOffsets()
         offsets.record(
             ClockExchange(sentAt: at(0), receivedAt: at(6_000_000), peerClock: origin), with: NodeID(2))
@@ -66,7 +66,7 @@ import Testing
         #expect(offsets.latest(of: NodeID(2), at: at(6_000_000)) == nil)
     }
 
-    @Test func `the truth is always within the bounds`() throws {
+    @Test func `the true offset is always within the estimated bounds`() throws {
         for seed in 1...200 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)
             // A peer with an offset of up to a second that drifts by up to 150 parts per million.
@@ -98,7 +98,7 @@ import Testing
         OffsetInterval(lowerBound: middle - error, upperBound: middle + error)
     }
 
-    @Test func `Marzullo's own example`() {
+    @Test func `interval intersection matches Marzullo's example`() {
         // 10 ± 2, 12 ± 1 and 11 ± 1 agree on 11 to 12; of 10 ± 2, 12 ± 1 and 14.5 ± 0.5 two agree.
         let (one, three) = ClockAgreement.bestIntersection([
             OffsetInterval(lowerBound: 8, upperBound: 12), OffsetInterval(lowerBound: 11, upperBound: 13),
@@ -112,31 +112,31 @@ import Testing
         #expect(two == OffsetInterval(lowerBound: 110, upperBound: 120) && pair == 2)
     }
 
-    @Test func `clocks that are alike agree as they are`() throws {
+    @Test func `clocks with overlapping intervals agree without widening`() throws {
         let found = try #require(ClockAgreement(of: [around(20), around(-30)], clocks: 3))
         #expect(found.agreeing == 3 && found.disagreement == 0)
     }
 
-    @Test func `one that lies is left out`() throws {
+    @Test func `an outlier peer clock is excluded from the agreement`() throws {
         let found = try #require(ClockAgreement(of: [around(9_000_000), around(-30)], clocks: 3))
         #expect(found.agreeing == 2)
         #expect(found.interval.lowerBound <= 0 && found.interval.upperBound >= 0)
     }
 
-    @Test func `if this machine's is the wrong one, the others say where time is`() throws {
+    @Test func `if the local clock is the outlier, the peers determine the time`() throws {
         let found = try #require(ClockAgreement(of: [around(5_000_000), around(5_000_050)], clocks: 3))
         #expect(found.agreeing == 2 && found.disagreement == 0)
         #expect(abs(found.interval.estimate - 5_000_025) <= 100)
     }
 
-    @Test func `if none agree, each is taken for wrong by more and more`() throws {
+    @Test func `if no clocks agree, their intervals are widened until a majority does`() throws {
         let found = try #require(ClockAgreement(of: [around(10_000), around(-50_000)], clocks: 3))
         #expect(found.agreeing == 2)
         // The closest two are 9.9 ms apart, and each interval is widened to cover half of that.
         #expect(found.disagreement == 8_192)
     }
 
-    @Test func `a minority agrees on nothing`() {
+    @Test func `there is no clock agreement without a majority`() {
         #expect(ClockAgreement(of: [around(0)], clocks: 5) == nil)
         #expect(ClockAgreement(of: [around(100_000_000), around(-100_000_000)], clocks: 3) == nil)
         #expect(ClockAgreement(of: [], clocks: 1)?.agreeing == 1)
@@ -174,7 +174,7 @@ import Testing
         return (one, two, now)
     }
 
-    @Test func `two nodes know how their clocks stand to each other`() throws {
+    @Test func `probes give two nodes each other's clock offset`() throws {
         let (one, two, now) = try exchange(7_000)
         let shown = clock + now.nanoseconds / 1_000
         let first = try #require(one.row(at: now, clock: shown).first)
@@ -185,7 +185,7 @@ import Testing
         #expect(abs(try #require(two.rows[NodeID(1)]?.entries.first).estimate - 7_000) <= 200)
     }
 
-    @Test func `questions are half a second apart, however many are to be asked`() {
+    @Test func `probes are sent round-robin at a fixed rate, regardless of the number of peers`() {
         var probes = ClockProbes(peers: (2...200).map { NodeID($0) }, seed: 1, at: .zero)
         var asked: [NodeID] = []
         var now = Instant.zero
@@ -200,7 +200,7 @@ import Testing
         #expect(none == nil && alone.deadline == .never)
     }
 
-    @Test func `answers to nobody's question, of another node, or repeated, are refused`() throws {
+    @Test func `a probe response from the wrong node, or a duplicate, is rejected`() throws {
         var one = ClockProbes(peers: [NodeID(2), NodeID(3)], seed: 1, at: .zero)
         var two = ClockProbes(peers: [NodeID(1)], seed: 2, at: .zero)
         let asked = one.wake(at: .zero)
@@ -215,7 +215,7 @@ import Testing
         #expect(one.rejected == 2 && one.responsesAccepted == 1)
     }
 
-    @Test func `bytes that are no message are refused, and counted`() throws {
+    @Test func `malformed probe messages are rejected and counted`() throws {
         var random = SeededRandom(seed: 7)
         var one = ClockProbes(peers: [NodeID(2)], seed: 1, at: .zero)
         let hostile: [[UInt8]] = [

@@ -5,7 +5,7 @@ import Testing
 @Suite struct ProcessClocksTests {
     private static func at(_ milliseconds: Int64) -> WallTime { WallTime(milliseconds: milliseconds) }
 
-    @Test func `every event moves all clocks`() {
+    @Test func `a local event advances the Lamport, hybrid and vector clocks`() {
         var clocks = ProcessClocks(name: "a")
         clocks.tick(at: Self.at(5))
         #expect(clocks.lamport == 1 && clocks.hybrid == HybridTime(Self.at(5)))
@@ -19,7 +19,7 @@ import Testing
         #expect(clocks.hybrid == HybridTime(Self.at(6)))
     }
 
-    @Test func `what nodes tell each other moves the hybrid clock alone`() throws {
+    @Test func `messages between nodes advance only the hybrid clock`() throws {
         var clocks = ProcessClocks(name: "a")
         clocks.tick(at: Self.at(5))
         #expect(clocks.timestampForSend(at: Self.at(5)) == HybridTime(Self.at(5), 1))
@@ -38,7 +38,7 @@ import Testing
         #expect(clocks.hybrid == HybridTime(Self.at(12), 1))
     }
 
-    @Test func `a receipt is after the sending and after all that was before`() throws {
+    @Test func `a receive event is ordered after the send and all earlier local events`() throws {
         var clocks = ProcessClocks(name: "a")
         clocks.tick(at: Self.at(5))
         try clocks.observe(
@@ -51,13 +51,13 @@ import Testing
         #expect(clocks.vector.counts == ["a": 3, "b": 7])
     }
 
-    @Test func `a full counter goes on in the next millisecond`() throws {
+    @Test func `a hybrid counter overflow carries into the next millisecond`() throws {
         var clocks = ProcessClocks(name: "a")
         try clocks.observe(Stamp(hybrid: HybridTime(Self.at(5), .max)), at: Self.at(5))
         #expect(clocks.hybrid == HybridTime(Self.at(6)))
     }
 
-    @Test func `what can't be right is refused, and changes nothing`() {
+    @Test func `an invalid stamp is rejected and leaves the clocks unchanged`() {
         var clocks = ProcessClocks(name: "a", maximumSkew: .seconds(1))
         clocks.tick(at: Self.at(1))
         let before = clocks.stamp
@@ -84,7 +84,7 @@ import Testing
         #expect(VectorTime(many.merging(["q": 1]) { $1 }) == nil)
     }
 
-    @Test func `vectors tell concurrent events from those that follow`() {
+    @Test func `vector clocks distinguish concurrent from causally ordered events`() {
         let one = VectorTime(["a": 2, "b": 1])
         let both = VectorTime(["a": 2, "b": 3])
         let other = VectorTime(["a": 1, "c": 1])
@@ -95,7 +95,7 @@ import Testing
         #expect(VectorTime(["a": 0]) == VectorTime())
     }
 
-    @Test func `stamps are compared by the clock that tells most`() {
+    @Test func `stamps are compared by the most informative clock they share`() {
         let one = Stamp(lamport: 1, hybrid: HybridTime(Self.at(9)), vector: VectorTime(["a": 1]))
         let two = Stamp(lamport: 2, hybrid: HybridTime(Self.at(8)), vector: VectorTime(["b": 1]))
         func compare(_ a: Stamp, _ b: Stamp) -> String? {
@@ -111,7 +111,7 @@ import Testing
     /// Simulates processes with skewed clocks that also move backwards. If one event happened before another,
     /// all logical clocks must order them that way, and vector clocks must order no other pairs.
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
-    func `clocks never contradict what happened before what`(seed: UInt64) throws {
+    func `logical clocks never contradict the happened-before order`(seed: UInt64) throws {
         struct Event {
             var stamp: Stamp
             var known: Set<Int>
@@ -151,7 +151,7 @@ import Testing
         }
     }
 
-    @Test func `texts of hybrid times are in the order of the times`() {
+    @Test func `hybrid timestamps sort the same as text and as values`() {
         let times = [
             HybridTime(Self.at(-5)), HybridTime(Self.at(0)), HybridTime(Self.at(0), 0x1f),
             HybridTime(Self.at(0), .max), HybridTime(Self.at(1)), HybridTime(Self.at(1_795_000_000_000)),

@@ -4,7 +4,7 @@ import Testing
 
 /// Elections beyond figure 3.1: pre-vote, check-quorum, leader stickiness, disconnects.
 @Suite struct ElectionBehaviourTests {
-    @Test func `a node that hears its leader does not vote against it, unless the leader wants it to`() {
+    @Test func `a follower with a live leader grants no vote, except for a leadership transfer`() {
         var solo = Solo(term: 1, log: [1])
         _ = solo.receive(2, 1, .heartbeat(Heartbeat(commit: .zero, round: 0)))
         #expect(solo.receive(3, 5, voteRequest(position(9, 4))).isEmpty && solo.raft.term == Term(1))
@@ -18,7 +18,7 @@ import Testing
         #expect(held(solo.receive(3, 2, voteRequest(position(9, 1)))) == [vote(true)])
     }
 
-    @Test func `a node out of service leads only to pass on entries that no other candidate has`() {
+    @Test func `an out-of-service node leads only to replicate entries that other candidates lack`() {
         var solo = Solo(term: 1, log: [1, 1])
         solo.turn(.outOfService)
         let shorter = voteRequest(position(1, 1), isPreVote: true)
@@ -37,7 +37,7 @@ import Testing
         #expect(solo.raft.deadline == .never)
     }
 
-    @Test func `a pre-vote changes nothing in the one that is asked`() {
+    @Test func `granting a pre-vote changes neither the voter's hard state nor its role`() {
         var solo = Solo(term: 1, log: [1])
         let before = solo.raft.hardState
         #expect(
@@ -51,7 +51,7 @@ import Testing
         #expect(solo.raft.hardState == before && solo.raft.role == .follower)
     }
 
-    @Test func `a voter alone leads as soon as its vote is durable, and commits when its entries are`() {
+    @Test func `a single voter leads once its vote is durable and commits once its entries are`() {
         var solo = Solo(1, of: 1, term: 4, vote: 1, log: [1, 4], commit: 1)
         #expect(solo.raft.deadline == .zero)
         solo.turn(.timeout)
@@ -62,7 +62,7 @@ import Testing
         #expect(solo.turn(.read(token: 8)).contains(.readReady(token: 8, index: LogIndex(3))))
     }
 
-    @Test func `who loses its vote stands for election until that is committed`() {
+    @Test func `a demoted voter still campaigns until its demotion is committed`() {
         let (one, two) = (NodeID(1), NodeID(2))
         let joint = IndexedConfiguration(
             index: LogIndex(1), configuration: Configuration(voters: [two], outgoing: [one, two]))
@@ -81,7 +81,7 @@ import Testing
         }
     }
 
-    @Test func `learners and strangers have no deadline and never stand`() {
+    @Test func `learners and non-members have no election deadline and never campaign`() {
         for configuration in [Configuration(voters: [NodeID(2)], learners: [NodeID(1)]), .empty] {
             let restored = Raft.Restored(
                 hardState: HardState(),
@@ -97,7 +97,7 @@ import Testing
         }
     }
 
-    @Test func `a leader that hears no quorum for an election timeout steps down`() {
+    @Test func `a leader that loses contact with a quorum steps down after an election timeout`() {
         var solo = Solo()
         solo.lead()
         let begun = solo.now
@@ -110,7 +110,9 @@ import Testing
 
     /// Kills the leader of 3 or 5 nodes and notifies the others. For every seed, a new leader is elected well
     /// before an election timeout.
-    @Test(arguments: [3, 5]) func `fail-over by disconnect is quick`(_ count: Int) {
+    @Test(arguments: [3, 5]) func `failover is fast when peers are notified that the leader disconnected`(
+        _ count: Int
+    ) {
         var spans: [Int64] = []
         for seed in 1...40 as ClosedRange<UInt64> {
             let cluster = Cluster(count, seed: seed)
@@ -130,7 +132,7 @@ import Testing
     }
 
     @Test(arguments: 1...5 as ClosedRange<UInt64>)
-    func `two of three that start again have a leader before an election timeout`(_ seed: UInt64) {
+    func `two of three restarted nodes elect a leader within an election timeout`(_ seed: UInt64) {
         let cluster = Cluster(3, seed: seed)
         #expect(cluster.run(upTo: .seconds(5)) { cluster.leader?.raft.isReady == true })
         cluster.run(for: .milliseconds(100))
@@ -140,7 +142,7 @@ import Testing
         #expect(cluster.checker.violations.isEmpty)
     }
 
-    @Test func `messages with absurd numbers are dropped`() {
+    @Test func `messages with out-of-range terms or indexes are dropped`() {
         var solo = Solo(term: 1, log: [1])
         let far = UInt64.max
         let bodies: [Message.Body] = [
@@ -183,7 +185,7 @@ import Testing
         .propose([Proposal(payload: [UInt8](repeating: 0, count: bytes))])
     }
 
-    @Test func `no more entries, bytes and appends are under way than allowed`() {
+    @Test func `replication respects the per-append and in-flight limits`() {
         var solo = Self.leader {
             $0.maxBytesPerAppend = 100
             $0.maxBytesInFlight = 250
@@ -200,7 +202,7 @@ import Testing
         #expect(replicates(solo.receive(2, 1, matched(4, after: position(3, 1)))).map(\.count) == [3, 1])
     }
 
-    @Test func `entries of unknown size are sent one append at a time, and the owner may cut them`() {
+    @Test func `entries of unknown size are sent one append at a time, which the caller may shorten`() {
         var solo = Solo(term: 1, log: Array(repeating: 1, count: 10))
         solo.lead()
         let probe = solo.receive(2, 2, rejected(position(10, 1), hint: .origin, last: 0))
@@ -212,7 +214,7 @@ import Testing
         #expect(replicates(rest).map(\.range) == [LogIndex(7)..<LogIndex(12)])
     }
 
-    @Test func `what is not answered is sent again when the peer shows that it lives`() {
+    @Test func `unacknowledged entries are resent when the peer responds to a heartbeat`() {
         var solo = Self.leader()
         let begun = solo.now
         #expect(replicates(solo.turn(Self.proposal(1))).count == 2)
@@ -225,7 +227,7 @@ import Testing
         #expect(replicates(solo.receive(3, 1, .heartbeatResponse(round: 0))).map(\.to) == [NodeID(3)])
     }
 
-    @Test func `proposals beyond the limits are refused, but one always fits`() {
+    @Test func `proposals over the uncommitted limits are rejected, but the first is always accepted`() {
         var solo = Self.leader {
             $0.maxUncommittedBytes = 100
             $0.maxUncommittedEntries = 4
@@ -241,7 +243,7 @@ import Testing
         #expect(solo.turn(Self.proposal(1)).contains(rejection))
     }
 
-    @Test func `an acknowledgement of entries that were overwritten does not count for the new ones`() {
+    @Test func `a persist acknowledgement for overwritten entries does not cover their replacements`() {
         // Entries 1...3 of term 1 are being written. Before that completes, an entry of term 2 replaces them.
         var solo = Solo()
         let first = solo.receive(2, 1, append(.origin, [1, 1, 1]))
@@ -252,7 +254,7 @@ import Testing
         #expect(solo.raft.durableIndex == LogIndex(1))
     }
 
-    @Test func `what was to be said in a term that has passed is not said`() {
+    @Test func `responses queued in a superseded term are not sent`() {
         var solo = Solo()
         let effects = solo.turn(
             .received(solo.message(2, 1, append(.origin, [1, 1]))),
@@ -262,7 +264,7 @@ import Testing
         #expect(persists(effects)[0].thenSend.map(\.to) == [NodeID(3)])
     }
 
-    @Test func `a configuration counts from its entry on, and no longer when the entry is truncated`() {
+    @Test func `a configuration takes effect when appended and is reverted when truncated`() {
         var solo = Solo()
         let joint = Configuration(voters: (1...4).map { NodeID($0) }, outgoing: (1...3).map { NodeID($0) })
         let entry = Entry(index: LogIndex(1), term: Term(1), kind: .configuration, payload: joint.encode())
@@ -272,7 +274,7 @@ import Testing
         #expect(solo.raft.configuration.voters.count == 3 && solo.raft.configurationIndex == .zero)
     }
 
-    @Test func `a late checkpoint does not take the log back`() {
+    @Test func `a stale checkpoint does not roll back the snapshot or the log`() {
         var solo = Solo(term: 1, log: [1, 1, 1], commit: 3)
         let configuration = solo.raft.configuration
         func reference(_ index: UInt64) -> SnapshotReference {
@@ -288,8 +290,7 @@ import Testing
 
 @Suite struct ReadBehaviourTests {
     @Test
-    func `reads that come during a round wait for the next one, and late answers to old rounds do not help`()
-    {
+    func `a read during a heartbeat round waits for the next round, ignoring stale responses`() {
         var solo = ReplicationBehaviourTests.leader()
         #expect(
             sent(solo.turn(.read(token: 1))).contains(.heartbeat(Heartbeat(commit: LogIndex(1), round: 1))))
@@ -303,7 +304,7 @@ import Testing
                 .readReady(token: 2, index: LogIndex(1))))
     }
 
-    @Test func `a follower's question is answered at once where leader and asker are a quorum`() {
+    @Test func `a follower's ReadIndex is answered at once if it and the leader form a quorum`() {
         var solo = ReplicationBehaviourTests.leader()
         let responses = sent(solo.receive(2, 1, .readIndexRequest(token: 40)))
         #expect(responses == [.readIndexResponse(token: 40, index: LogIndex(1))])
@@ -314,7 +315,7 @@ import Testing
             })
     }
 
-    @Test func `a follower's question waits for a leader that has committed in its term`() {
+    @Test func `a follower's ReadIndex request waits until the leader has committed in its term`() {
         var solo = Solo()
         solo.lead()
         #expect(
@@ -323,7 +324,7 @@ import Testing
             })
     }
 
-    @Test func `a learner's question needs a round, for it counts in no quorum`() {
+    @Test func `a learner's ReadIndex request is not answered at once: learners count in no quorum`() {
         var solo = ReplicationBehaviourTests.leader()
         let bodies = sent(solo.receive(9, 1, .readIndexRequest(token: 40)))
         #expect(bodies.allSatisfy { if case .readIndexResponse = $0 { false } else { true } })
@@ -339,7 +340,7 @@ import Testing
                 && sent(effects).contains(.heartbeat(Heartbeat(commit: LogIndex(1), round: 1))))
     }
 
-    @Test func `a follower asks once a turn, and gives up when the leader changes`() {
+    @Test func `a follower sends one ReadIndex request per turn and fails reads on a leader change`() {
         var solo = Solo()
         #expect(solo.turn(.read(token: 1)) == [.readFailed(token: 1)])
         _ = solo.receive(2, 1, .heartbeat(Heartbeat(commit: .zero, round: 0)))

@@ -167,7 +167,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.lastIndex == LogIndex(6))
     }
 
-    @Test func `AppendEntries: the answer waits until the entries are durable`() {
+    @Test func `AppendEntries: the response waits until the entries are durable`() {
         var solo = Solo()
         let effects = solo.receive(2, 1, append(.origin, [1, 1]))
         #expect(sent(effects).isEmpty)
@@ -183,7 +183,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(sent(solo.receive(2, 2, voteRequest(position(9, 2)))) == [vote(false)])
     }
 
-    @Test func `RequestVote: one vote in a term, given again when asked again`() {
+    @Test func `RequestVote: one vote per term, granted again to the same candidate`() {
         var solo = Solo(term: 1, log: [1])
         #expect(held(solo.receive(2, 2, voteRequest(position(1, 1)))) == [vote(true)])
         solo.sync()
@@ -196,7 +196,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
     @Test(
         arguments: [(1, 2, false), (2, 1, false), (2, 2, true), (3, 2, true), (1, 3, true)]
             as [(UInt64, UInt64, Bool)])
-    func `RequestVote: only for a log at least as up-to-date`(
+    func `RequestVote: a vote is granted only if the candidate's log is at least as up-to-date`(
         _ index: UInt64, _ term: UInt64, _ granted: Bool
     ) {
         var solo = Solo(term: 3, log: [1, 2])
@@ -205,7 +205,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.vote == (granted ? NodeID(2) : nil))
     }
 
-    @Test func `all servers: a later term is adopted, and makes a follower`() {
+    @Test func `all servers: on seeing a higher term, adopt it and convert to follower`() {
         for body in [
             matched(0, after: .origin), vote(false), .heartbeatResponse(round: 1), append(.origin, []),
         ] {
@@ -233,7 +233,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.role == .preCandidate && solo.raft.term == .zero)
     }
 
-    @Test func `candidates: the vote is durable before it is counted and before others are asked`() {
+    @Test func `candidates: the self-vote is durable before it is counted or votes are requested`() {
         var solo = Solo()
         solo.now = solo.raft.deadline
         solo.turn(.timeout)
@@ -249,7 +249,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.role == .leader)
     }
 
-    @Test func `candidates: a leader of the term makes a follower`() {
+    @Test func `candidates: convert to follower on AppendEntries from the current term's leader`() {
         var solo = Solo()
         solo.now = solo.raft.deadline
         solo.turn(.timeout)
@@ -258,7 +258,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.role == .follower && solo.raft.leader == NodeID(3) && solo.raft.term == Term(1))
     }
 
-    @Test func `candidates: votes of others, repeated votes and votes of other terms do not count`() {
+    @Test func `candidates: non-member votes, duplicate votes and votes of other terms do not count`() {
         var solo = Solo(1, of: 5)
         solo.now = solo.raft.deadline
         solo.turn(.timeout)
@@ -271,7 +271,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.raft.role != .candidate && solo.raft.role != .leader)
     }
 
-    @Test func `leaders: the first thing in a term is a no-op, sent to all`() {
+    @Test func `leaders: the first entry of a term is a no-op, replicated to all peers`() {
         var solo = Solo(log: [])
         solo.now = solo.raft.deadline
         solo.turn(.timeout)
@@ -283,7 +283,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(replicates(effects).map(\.range) == [LogIndex(1)..<LogIndex(2), LogIndex(1)..<LogIndex(2)])
     }
 
-    @Test func `leaders: a turn's proposals make one persist and one append for each peer`() {
+    @Test func `leaders: one turn's proposals are batched into one persist and one append per peer`() {
         var solo = Solo()
         solo.lead()
         _ = solo.receive(2, 1, matched(1, after: .origin))
@@ -298,7 +298,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(replicates(effects).map(\.previous) == [position(1, 1), position(1, 1)])
     }
 
-    @Test func `leaders: nextIndex goes back past a whole term at a time`() {
+    @Test func `leaders: nextIndex backtracks a whole term at a time`() {
         var solo = Solo(term: 5, log: [1, 1, 1, 4, 4, 5, 5])
         solo.lead()
         #expect(solo.raft.peers.map(\.next) == [LogIndex(8), LogIndex(8)])
@@ -308,7 +308,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.receive(2, 6, rejected(position(7, 5), hint: position(1, 1), last: 1)).isEmpty)
     }
 
-    @Test func `leaders: entries of older terms are committed only with one of this term`() {
+    @Test func `leaders: entries of older terms commit only with an entry of the current term`() {
         var solo = Solo(term: 2, log: [1, 2])
         solo.lead()
         _ = solo.receive(2, 3, matched(2, after: position(1, 1)))
@@ -316,7 +316,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.receive(2, 3, matched(3, after: position(2, 2))).contains(.committed(LogIndex(3))))
     }
 
-    @Test func `leaders: the leader counts itself only for what is durable`() {
+    @Test func `leaders: the leader counts toward a quorum only for its durable entries`() {
         var solo = Solo()
         solo.lead()
         _ = solo.receive(2, 1, matched(1, after: .origin))
@@ -328,7 +328,7 @@ func vote(_ granted: Bool, isPreVote: Bool = false) -> Message.Body {
         #expect(solo.sync().contains(.committed(LogIndex(2))))
     }
 
-    @Test func `leaders: matchIndex never goes back, and what is beyond the log is not believed`() {
+    @Test func `leaders: matchIndex never decreases, and a match beyond the log is ignored`() {
         var solo = Solo()
         solo.lead()
         _ = solo.receive(2, 1, matched(1, after: .origin))

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct QuorumTests {
     /// Every set of up to five voters and every set of outgoing ones, against the definition.
-    @Test func `a quorum is a majority of the voters and of the outgoing, for every set of nodes`() {
+    @Test func `a quorum needs a majority of both incoming and outgoing voters, for every node set`() {
         let nodes = (1...5).map { NodeID($0) }
         func subset(_ bits: Int) -> [NodeID] { nodes.filter { bits >> Int($0.rawValue - 1) & 1 == 1 } }
         func isMajority(_ some: Int, of all: Int) -> Bool {
@@ -25,7 +25,7 @@ import Testing
     }
 
     /// All values 0...2 of five nodes, against the definition: the greatest value that a quorum has reached.
-    @Test func `the greatest value that a quorum has reached`() {
+    @Test func `greatest returns the highest value that a quorum has reached`() {
         let nodes = (1...5).map { NodeID($0) }
         let sets = [0b00001, 0b00111, 0b01111, 0b11111, 0b11100]
         for voters in sets {
@@ -49,7 +49,7 @@ import Testing
 
 @Suite struct LogTermsTests {
     /// Random operations, against a plain list of terms.
-    @Test func `as a list of terms would`() {
+    @Test func `LogTerms matches an array model under random operations`() {
         var generator = SeededRandom(seed: 5)
         for _ in 0..<200 {
             var base = position(3, 2)
@@ -100,7 +100,7 @@ import Testing
 @Suite struct ConfigurationTests {
     static let three = Configuration(voters: [3, 1, 2, 2].map { NodeID($0) })
 
-    @Test func `members are kept in order, once, and a voter is no learner`() {
+    @Test func `members are sorted and deduplicated, and a voter is never also a learner`() {
         let mixed = Configuration(
             voters: [NodeID(2), NodeID(1)], outgoing: [NodeID(3)], learners: [NodeID(3), NodeID(4)])
         #expect(mixed.voters == [NodeID(1), NodeID(2)] && mixed.learners == [NodeID(4)])
@@ -108,7 +108,7 @@ import Testing
         #expect("\(mixed)" == "voters 1,2 outgoing 3 learners 4" && "\(Configuration.empty)" == "nobody")
     }
 
-    @Test func `the binary form comes back, and nothing else is read`() throws {
+    @Test func `a configuration round-trips through its encoding, and malformed bytes are rejected`() throws {
         let mixed = Configuration(
             voters: [NodeID(1), NodeID(300)], outgoing: [NodeID(1)], learners: [NodeID(4)])
         for configuration in [Self.three, mixed, .empty] {
@@ -126,7 +126,7 @@ import Testing
         }
     }
 
-    @Test func `a change goes through a joint configuration`() {
+    @Test func `a change of voters must go through a joint configuration`() {
         let four = Configuration(voters: (1...4).map { NodeID($0) })
         let joint = Configuration(voters: four.voters, outgoing: Self.three.voters)
         #expect(!Self.three.mayBeFollowed(by: four) && Self.three.mayBeFollowed(by: joint))

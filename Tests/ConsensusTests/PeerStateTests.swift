@@ -14,7 +14,7 @@ import Testing
         return solo
     }
 
-    @Test func `a leader remembers what was acknowledged, and goes on when it leads no more`() {
+    @Test func `a leader's record of a peer's acknowledged state survives stepping down`() {
         var solo = Self.leader(heldByPeer: 4)
         let known = LastKnownPeerState(term: Term(2), matchIndex: LogIndex(4), hasVoted: true)
         #expect(solo.raft.lastKnownState(of: Self.peer) == known)
@@ -26,7 +26,7 @@ import Testing
         #expect(solo.raft.lastKnownState(of: NodeID(3)) == LastKnownPeerState(term: Term(5)))
     }
 
-    @Test func `less than somebody remembers is told from what was never more`() {
+    @Test func `state loss is detected by comparing term, vote and log with a peer's record`() {
         let known = LastKnownPeerState(term: Term(2), matchIndex: LogIndex(4), hasVoted: true)
         func hasForgotten(_ term: UInt64, vote: UInt64?, log: [UInt64]) -> Bool {
             Solo(2, term: term, vote: vote, log: log).raft.hasLostState(known, of: NodeID(1))
@@ -39,7 +39,7 @@ import Testing
         #expect(!hasForgotten(3, vote: nil, log: [1, 1]))
     }
 
-    @Test func `who has forgotten something neither votes nor helps to commit, until it is entitled`() {
+    @Test func `a node that lost state neither votes nor acknowledges entries until it is eligible`() {
         var solo = Solo(2, term: 1, log: [1])
         #expect(
             sent(solo.receive(3, 2, voteRequest(position(1, 1), isPreVote: true))) == [
@@ -56,7 +56,7 @@ import Testing
         #expect(sent(solo.turn(.becameEligible)) == [matched(2, after: position(2, 2))])
     }
 
-    @Test func `a request for a vote waits for the vote, no longer than an election timeout`() {
+    @Test func `a vote request is deferred until the node is eligible, at most an election timeout`() {
         var solo = Solo(2, term: 1, log: [1])
         solo.turn(.stateLost(NodeID(1)))
         let request = voteRequest(position(1, 1), isPreVote: true)
@@ -76,7 +76,7 @@ import Testing
         #expect(held(solo.turn(.becameEligible)) == [vote(true)] && solo.raft.vote == NodeID(3))
     }
 
-    @Test func `a candidate that has forgotten something steps back`() {
+    @Test func `a pre-candidate that learns it has lost state becomes a follower`() {
         var solo = Solo(term: 1, log: [1])
         solo.now = solo.raft.deadline
         solo.turn(.timeout)

@@ -6,7 +6,8 @@ import Testing
 @Suite struct RandomTests {
     static let seedsPerCase = 10
 
-    @Test(arguments: 0..<20) func `safe under faults, alive after them`(_ group: UInt64) {
+    @Test(arguments: 0..<20) func `Raft is safe under random faults and live after they stop`(_ group: UInt64)
+    {
         for offset in 0..<UInt64(Self.seedsPerCase) {
             var run = FaultyRun(seed: 1000 + group * 100 + offset)
             run.run()

@@ -12,9 +12,11 @@ import Testing
         return files.filter { $0.hasSuffix(".txt") }.sorted()
     }()
 
-    @Test func `there are scenarios`() { #expect(Self.names.count >= 8) }
+    @Test func `the scenario directory holds at least eight scenarios`() { #expect(Self.names.count >= 8) }
 
-    @Test(arguments: names) func `the transcript is as written`(_ name: String) throws {
+    @Test(arguments: names) func `each scenario's output matches its recorded transcript`(_ name: String)
+        throws
+    {
         let file = Self.directory.appending(path: name)
         let text = try String(contentsOf: file, encoding: .utf8)
         let runner = ScenarioRunner()

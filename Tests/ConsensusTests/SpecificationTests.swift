@@ -7,7 +7,7 @@ import Testing
 @Suite struct `Specification of Raft` {
     private static let spec = AlgorithmSpecification.raft
 
-    @Test func `every stated step is taken under faults, and none that is not stated`() {
+    @Test func `faulty runs take every specified role transition and no unspecified one`() {
         let stated = Set(Self.spec.transitions.map { "\($0.from) -> \($0.to): \($0.cause)" })
         var seen: Set<String> = []
         for seed in 5_000..<5_200 as Range<UInt64> where !seen.isSuperset(of: stated) {
@@ -39,7 +39,7 @@ import Testing
         }
     }
 
-    @Test func `every role is reached from the first, and every name is given once`() {
+    @Test func `every role is reachable from the initial role, and message names are unique`() {
         var reached: Set = [Role.initial.name]
         for _ in Role.allCases {
             for step in Self.spec.transitions where reached.contains(step.from) { reached.insert(step.to) }

@@ -7,7 +7,7 @@ import Testing
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ClientTests {
     private func text(_ response: CurlResponse) -> String { String(decoding: response.body, as: UTF8.self) }
 
-    @Test func `methods, headers and bodies arrive as they were given`() throws {
+    @Test func `methods, headers and bodies reach the server unchanged`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
         for method in ["GET", "DELETE", "POST", "PUT", "PATCH", "GET"] {
@@ -32,7 +32,7 @@ import Testing
         #expect(server.accepted.now == 1, "one connection serves them all")
     }
 
-    @Test func `response fields are found in any case and kept in order`() throws {
+    @Test func `response headers are looked up case-insensitively and keep their order`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
         let response = try client.perform(CurlRequest("GET", "\(server.url)/describe"))
@@ -60,7 +60,7 @@ import Testing
         }
     }
 
-    @Test func `a response beyond the limit is refused`() throws {
+    @Test func `a response over the size limit is rejected`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
         var call = CurlRequest("GET", "\(server.url)/big")
@@ -72,7 +72,7 @@ import Testing
         #expect(try client.perform(call).body.count == 1_000_000)
     }
 
-    @Test func `failures say what happened and whether the server may know`() throws {
+    @Test func `an error reports its kind and whether the request may have reached the server`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
         var call = CurlRequest("GET", "\(server.url)/never")
@@ -99,7 +99,7 @@ import Testing
         CurlRequest("GET", "http://127.0.0.1:1/" + String(repeating: "a", count: 70_000)),
         CurlRequest("G T", "http://127.0.0.1:1/"), CurlRequest("GET", "http://127.0.0.1:1/\r\nX: y"),
     ])
-    func `what is not an HTTP request is refused before it is sent`(call: CurlRequest) {
+    func `an invalid HTTP request is rejected before it is sent`(call: CurlRequest) {
         var client = HTTPClient()
         let error = #expect(throws: CurlError.self) { _ = try client.perform(call) }
         #expect(error?.kind == .badRequest)
@@ -115,7 +115,7 @@ import Testing
         #expect(error?.kind == .badRequest)
     }
 
-    @Test func `a body can be consumed while it comes, and given up`() throws {
+    @Test func `a response body can be streamed and cancelled midway`() throws {
         let server = try EchoServer()
         var client = HTTPClient()
         var seen = ""
@@ -133,7 +133,7 @@ import Testing
     }
 
     @Test(arguments: [("PUT", false), ("POST", false), ("DELETE", false), ("GET", true)])
-    func `a request that may have been carried out is not sent again on a new connection`(
+    func `a write that may have been applied is not resent on a new connection`(
         method: String, isRepeated: Bool
     ) throws {
         let peer = try ScriptedPeer { listener in

@@ -41,7 +41,7 @@ import Testing
         return server.accepted.now == count
     }
 
-    @Test func `a peer is reached at the address that was found, over one connection`() throws {
+    @Test func `requests reach a peer at its resolved address over one connection`() throws {
         let server = try EchoServer()
         let early = post("/x")
         #expect(early.reason == "the peer's address is not known" && !early.reached)
@@ -64,7 +64,7 @@ import Testing
         #expect(post("/x").status == 200)
     }
 
-    @Test func `of several addresses the next is tried when one does not lead to the peer`() throws {
+    @Test func `the next address is tried when one is dead or belongs to another peer`() throws {
         let (dead, other, right) = (try EchoServer(), try EchoServer(), try EchoServer())
         dead.stop()
         try locate(dead, other, right)
@@ -80,7 +80,7 @@ import Testing
         #expect(has(other, accepted: 1) && has(right, accepted: 1))
     }
 
-    @Test func `after 421 another connection is made`() throws {
+    @Test func `a 421 response causes a reconnect`() throws {
         let server = try EchoServer()
         try locate(server)
         #expect(post("/mistaken").status == 421)

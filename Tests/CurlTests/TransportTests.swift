@@ -59,7 +59,7 @@ private func authority(of url: String) -> String {
         return (batch, reason, reached)
     }
 
-    @Test func `a batch is posted and its answer reported`() throws {
+    @Test func `a batch is posted and its response is reported`() throws {
         let server = try EchoServer()
         let subject = try Subject()
         subject.send(1, "\(server.url)/describe?x")
@@ -78,7 +78,7 @@ private func authority(of url: String) -> String {
         #expect(server.accepted.now == 1, "the connection is used again")
     }
 
-    @Test func `many batches to many peers all come back, over few connections`() throws {
+    @Test func `many batches to several peers all complete over few connections`() throws {
         let servers = try (0..<3).map { _ in try EchoServer() }
         var limits = PeerTransport.Limits()
         limits.queuedPerPeer = 1000
@@ -103,7 +103,7 @@ private func authority(of url: String) -> String {
         for server in servers { #expect(server.accepted.now <= 4) }
     }
 
-    @Test func `a dead peer fails fast, rests, and is found again`() throws {
+    @Test func `a dead peer fails fast, is backed off, and is reconnected when it returns`() throws {
         let first = try EchoServer()
         let (url, port) = (first.url, first.port)
         let subject = try Subject()
@@ -126,7 +126,7 @@ private func authority(of url: String) -> String {
         _ = second
     }
 
-    @Test func `a peer that died after it got a request may have carried it out`() throws {
+    @Test func `a request is reported as reached if the peer dies after receiving it`() throws {
         // The connection is reused, and the peer dies after receiving the second request. libcurl's retry on
         // a new connection is refused, but the first attempt did reach the peer.
         let peer = try ScriptedPeer { listener in
@@ -144,7 +144,7 @@ private func authority(of url: String) -> String {
         peer.join()
     }
 
-    @Test func `a silent peer times out and delays nobody else`() throws {
+    @Test func `a silent peer times out without delaying other peers`() throws {
         let peer = try ScriptedPeer { listener in
             var held: [Int32] = []
             for _ in 0..<4 {
@@ -177,7 +177,7 @@ private func authority(of url: String) -> String {
         peer.join()
     }
 
-    @Test func `what is slow but moves may take longer than what stands still`() throws {
+    @Test func `a slow transfer that makes progress may exceed the stall timeout`() throws {
         let peer = try ScriptedPeer { listener in
             guard let connection = nextConnection(listener) else { return }
             let socket = connection.release()
@@ -209,7 +209,7 @@ private func authority(of url: String) -> String {
         peer.join()
     }
 
-    @Test func `what waits for a peer is bounded, and the oldest goes`() throws {
+    @Test func `a peer's send queue is bounded and drops the oldest batch`() throws {
         let server = try EchoServer()
         var limits = PeerTransport.Limits()
         limits.inFlightPerPeer = 1
@@ -234,7 +234,7 @@ private func authority(of url: String) -> String {
                 == (3..<6).map { .responded(peer: NodeID(1), batch: $0, status: 200, body: []) }[...])
     }
 
-    @Test func `an answer beyond the limit is a failure`() throws {
+    @Test func `a response over the size limit is reported as a failure`() throws {
         let server = try EchoServer()
         var limits = PeerTransport.Limits()
         limits.maxResponseBytes = 1000
@@ -247,7 +247,7 @@ private func authority(of url: String) -> String {
         #expect(subject.next() == .responded(peer: NodeID(1), batch: 2, status: 200, body: []))
     }
 
-    @Test func `forgetting a peer and stopping report what was under way`() throws {
+    @Test func `forgetting a peer or stopping reports in-flight and queued batches as failed`() throws {
         let server = try EchoServer()
         var limits = PeerTransport.Limits()
         limits.inFlightPerPeer = 1
@@ -267,7 +267,7 @@ private func authority(of url: String) -> String {
         subject.transport.stop()
     }
 
-    @Test func `the command to stop ends the thread too`() throws {
+    @Test func `the stop command is accepted, and a later stop call returns`() throws {
         let subject = try Subject()
         #expect(subject.transport.post(.stop))
         subject.transport.stop()
@@ -307,7 +307,7 @@ private func authority(of url: String) -> String {
 
     private let resource = (0..<5500).map { UInt8(truncatingIfNeeded: $0 &* 7) }
 
-    @Test func `a resource comes in ranges, from the beginning or from anywhere`() throws {
+    @Test func `a resource is fetched in ranges from any offset`() throws {
         let server = try EchoServer(resource: resource)
         let whole = try run("\(server.url)/resource")
         #expect(whole.bytes == resource && whole.end == "done")
@@ -321,7 +321,7 @@ private func authority(of url: String) -> String {
         #expect(small.bytes == resource && small.offsets == [0] && small.end == "done")
     }
 
-    @Test func `ranges grow while the line is fast`() throws {
+    @Test func `fetch ranges grow while the link is fast`() throws {
         let large = [UInt8](repeating: 7, count: 3 << 20)
         let server = try EchoServer(resource: large)
         let whole = try run("\(server.url)/resource", chunk: 1 << 20)
@@ -330,7 +330,7 @@ private func authority(of url: String) -> String {
         #expect(whole.offsets.count < 12)
     }
 
-    @Test func `a fetch that cannot be completed says why`() throws {
+    @Test func `a failed fetch reports the reason`() throws {
         let server = try EchoServer(resource: resource)
         #expect(try run("\(server.url)/resource", limit: 2500).end == "the resource is larger than the limit")
         #expect(try run("\(server.url)/resource", limit: 2500).bytes.count == 2500)
@@ -342,7 +342,7 @@ private func authority(of url: String) -> String {
         #expect(try run("http://127.0.0.1:1/resource").end.contains("connect"))
     }
 
-    @Test func `a fetch rests after each range, and can be cancelled then`() throws {
+    @Test func `a fetch pauses after each range and can be cancelled while paused`() throws {
         let server = try EchoServer(resource: resource)
         let reports = try Mailbox<PeerReport>(capacity: 100)
         var limits = PeerTransport.Limits()
@@ -364,7 +364,7 @@ private func authority(of url: String) -> String {
         }
     }
 
-    @Test func `a cancelled fetch is silent and makes room`() throws {
+    @Test func `a cancelled fetch reports nothing and frees its slot`() throws {
         let server = try EchoServer(resource: resource)
         let reports = try Mailbox<PeerReport>(capacity: 100)
         var limits = PeerTransport.Limits()

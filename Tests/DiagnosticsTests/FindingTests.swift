@@ -180,7 +180,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         ),
     ]
 
-    @Test func `follow from figures`() {
+    @Test func `stats produce the expected findings, covering every finding code`() {
         for (stats, codes) in Self.cases {
             let found = stats.findings(by: reporter)
             #expect(found.map(\.code) == codes.map(\.rawValue), "\(stats)")
@@ -193,7 +193,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(Finding.Code.allCases.filter { !caused.contains($0) } == [])
     }
 
-    @Test func `are told the worst first, and once`() {
+    @Test func `findings are ranked by severity and deduplicated`() {
         let found = Self.cases.flatMap { $0.figures.findings(by: reporter) }
         let ranked = Finding.ranked(found + found)
         #expect(ranked.first?.code == "no_quorum")
@@ -203,7 +203,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(Finding.ranked(ends).count == 1)
     }
 
-    @Test func `leave out what follows from a node's absence`() {
+    @Test func `findings caused by an absent node are omitted`() {
         let members = members { gone(&$0.peers[0], .none) }
         let behind = ReplicaStats.behind(peer: "n2", entries: 5, nil).findings(by: reporter)
         let other = ReplicaStats.behind(peer: "n3", entries: 5, nil).findings(by: reporter)
@@ -211,7 +211,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(members.unknown.count == 1)
     }
 
-    @Test func `go from node to node as JSON`() {
+    @Test func `a report round-trips through JSON and tolerates unknown codes`() {
         let report = Report(
             of: "n1", Self.cases.flatMap { $0.figures.findings(by: reporter) }, unknown: ["n2 did not answer"]
         )
@@ -227,7 +227,7 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(read?.findings.first?.severity == .notice)
     }
 
-    @Test func `are commands that a shell takes as they are meant`() {
+    @Test func `arguments in suggested commands are shell-quoted`() {
         #expect(shellQuoted("deploy/a-1.b") == "deploy/a-1.b")
         #expect(shellQuoted("it's $(me)") == #"'it'\''s $(me)'"#)
         #expect(shellQuoted("") == "''")

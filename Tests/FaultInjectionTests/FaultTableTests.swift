@@ -30,12 +30,12 @@ private func partition(_ partition: Partition) -> Fault {
         (0..<count).map { table.decide(from: from, to: to, bytes: 100, at: at($0 * span)) }
     }
 
-    @Test mutating func `without faults everything passes, and nothing is counted`() {
+    @Test mutating func `without faults, every message passes and nothing is counted`() {
         #expect(fates(10) == Array(repeating: .pass, count: 10))
         #expect(table.total == FaultHits() && table.deadline == .never)
     }
 
-    @Test mutating func `a block concerns one direction, and only as long as it lasts`() throws {
+    @Test mutating func `a block affects one direction, and only until it expires`() throws {
         try table.set(link(until: at(100)) { $0.blocks = true }, at: at(0))
         #expect(table.decide(from: one, to: two, bytes: 1, at: at(99)) == .drop(isBlocked: true))
         #expect(table.decide(from: two, to: one, bytes: 1, at: at(99)) == .pass)
@@ -51,7 +51,7 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.total.blocked == 1 && table.total.seen == 1)
     }
 
-    @Test mutating func `a star stands for every node`() throws {
+    @Test mutating func `a wildcard endpoint matches every node`() throws {
         try table.set(link("in", from: nil, to: two) { $0.blocks = true }, at: at(0))
         #expect(fates(1, from: three) == [.drop(isBlocked: true)])
         #expect(fates(1, from: two, to: three) == [.pass])
@@ -62,7 +62,9 @@ private func partition(_ partition: Partition) -> Fault {
     }
 
     @Test(arguments: [0.0, 0.1, 0.3, 1.0])
-    mutating func `about as many are lost as the likelihood says, and all are counted`(drop: Double) throws {
+    mutating func `the drop rate matches the configured probability, and every drop is counted`(drop: Double)
+        throws
+    {
         try table.set(
             link {
                 $0.drop = drop
@@ -76,7 +78,8 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.faults.first?.hits.dropped == UInt64(lost))
     }
 
-    @Test mutating func `the same seed brings the same fate, whatever happens on other links`() throws {
+    @Test mutating func `the same seed gives the same verdicts, regardless of traffic on other links`() throws
+    {
         func change(_ effect: inout LinkEffect) {
             effect.drop = 0.3
             effect.duplicate = 0.2
@@ -99,7 +102,7 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(fates(500, from: two, to: one) != alone)
     }
 
-    @Test mutating func `a delay is between its bounds, and leaves the order as it is`() throws {
+    @Test mutating func `a delay stays within its bounds and preserves message order`() throws {
         for distribution in FaultDelay.Distribution.allCases {
             let delay = FaultDelay(
                 minimum: .milliseconds(20), maximum: .milliseconds(200), distribution: distribution)
@@ -127,7 +130,7 @@ private func partition(_ partition: Partition) -> Fault {
         }
     }
 
-    @Test mutating func `what is reordered is overtaken, and holds up nothing`() throws {
+    @Test mutating func `a reordered message is held back without delaying later messages`() throws {
         try table.set(
             link {
                 $0.reorder = 0.2
@@ -142,14 +145,14 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.total.reordered == UInt64(held))
     }
 
-    @Test mutating func `duplicates are copies, one for each fault that doubles`() throws {
+    @Test mutating func `each duplicating fault adds one copy of a message`() throws {
         try table.set(link("a") { $0.duplicate = 1 }, at: at(0))
         try table.set(link("b", from: nil) { $0.duplicate = 1 }, at: at(0))
         #expect(fates(2) == [.deliver(after: .zero, copies: 3), .deliver(after: .zero, copies: 3)])
         #expect(table.total.duplicated == 2)
     }
 
-    @Test mutating func `a message that any fault loses is lost, and delays add up`() throws {
+    @Test mutating func `a message is dropped if any fault drops it, and delays add up`() throws {
         try table.set(
             link("a") { $0.delay = FaultDelay(minimum: .milliseconds(5), maximum: .milliseconds(5)) },
             at: at(0))
@@ -165,7 +168,8 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(fates(1) == [.drop(isBlocked: true)])
     }
 
-    @Test mutating func `a partition cuts between groups, both ways, but not at the bridge`() throws {
+    @Test mutating func `a partition blocks both directions between groups, but not the bridge node`() throws
+    {
         let four = NodeID(4)
         try table.set(partition(.groups([[one], [two, three]], bridge: [four])), at: at(0))
         let all = [one, two, three, four]
@@ -182,13 +186,13 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.count == 1)
     }
 
-    @Test mutating func `a pause concerns no link`() throws {
+    @Test mutating func `a pause fault affects no link`() throws {
         try table.set(Fault(id: "z", kind: .pause(one), expires: at(5_000)), at: at(0))
         #expect(fates(1) == [.pass])
         #expect(!table.isBlocked(one, two, at: at(1)))
     }
 
-    @Test mutating func `a disk is as slow as the worst fault says, until that ends`() throws {
+    @Test mutating func `the disk delay is that of the slowest unexpired fault`() throws {
         let (short, long) = (Instant.TimeAmount.milliseconds(50), Instant.TimeAmount.milliseconds(200))
         try table.set(Fault(id: "a", kind: .slowDisk(one, short), expires: at(5_000)), at: at(0))
         try table.set(Fault(id: "b", kind: .slowDisk(one, long), expires: at(1_000)), at: at(0))
@@ -200,7 +204,9 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(rejection(endless) == .unsound)
     }
 
-    @Test mutating func `there is a limit to how many, and to how long`() throws {
+    @Test mutating func `the number and duration of faults are limited, and invalid faults are rejected`()
+        throws
+    {
         for number in 0..<FaultTable.maxFaults {
             try table.set(link("\(number)") { $0.drop = 0.1 }, at: at(0))
         }
@@ -228,7 +234,7 @@ private func partition(_ partition: Partition) -> Fault {
         } catch { return error }
     }
 
-    @Test mutating func `the fault of a link is found by its ends`() throws {
+    @Test mutating func `a link fault is looked up by its endpoints`() throws {
         try table.set(link("a", from: nil, to: two) { $0.drop = 0.1 }, at: at(0))
         try table.set(link("b", from: one, to: two) { $0.drop = 0.1 }, at: at(0))
         #expect(table.fault(from: one, to: two)?.id == "b")
@@ -239,7 +245,9 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(table.heal("a").isEmpty == true)
     }
 
-    @Test mutating func `what came over a cut way is counted with the fault that cuts it`() throws {
+    @Test mutating func `a message received over a blocked link is counted against the blocking fault`()
+        throws
+    {
         try table.set(link { $0.blocks = true }, at: at(0))
         table.recordBlocked(one, two, at: at(1))
         table.recordBlocked(two, one, at: at(1))
@@ -250,7 +258,7 @@ private func partition(_ partition: Partition) -> Fault {
 }
 
 @Suite struct DelayLineTests {
-    @Test func `elements come out when they are due, the earliest first`() {
+    @Test func `the delay queue releases elements when due, earliest first`() {
         var line = DelayQueue<Int>()
         #expect(line.deadline == .never)
         for (number, due) in [(1, 30), (2, 10), (3, 20)] {
@@ -265,7 +273,7 @@ private func partition(_ partition: Partition) -> Fault {
         #expect(line.count == 0 && line.bytes == 0)
     }
 
-    @Test func `there is room for so many elements and so many bytes`() {
+    @Test func `the delay queue limits its element count and total bytes`() {
         var line = DelayQueue<Int>(maxCount: 2, bytes: 100)
         #expect(line.enqueue(1, bytes: 60, until: at(1)) == true)
         #expect(line.enqueue(2, bytes: 41, until: at(1)) == false)
@@ -304,12 +312,14 @@ private func partition(_ partition: Partition) -> Fault {
         FaultCommand(cluster: ClusterID(0xfeed), from: one, to: two, action: action)
     }
 
-    @Test(arguments: actions.indices) func `arrives as it was sent`(place index: Int) throws {
+    @Test(arguments: actions.indices) func `a fault command round-trips through its encoding`(
+        place index: Int
+    ) throws {
         let order = order(Self.actions[index])
         #expect(try FaultCommand(decoding: order.encode()) == order)
     }
 
-    @Test(arguments: actions.indices) func `is refused if a bit of it is wrong, or its end is missing`(
+    @Test(arguments: actions.indices) func `a truncated or bit-flipped fault command is rejected`(
         place index: Int
     ) {
         let bytes = order(Self.actions[index]).encode()
@@ -323,7 +333,7 @@ private func partition(_ partition: Partition) -> Fault {
         }
     }
 
-    @Test func `forged content with a sound checksum never stops the process`() {
+    @Test func `a corrupt fault command with a valid checksum never crashes the process`() {
         var random = SeededRandom(seed: 11)
         for round in 0..<20_000 {
             var bytes = Array(order(Self.actions[round % Self.actions.count]).encode().dropLast(4))

@@ -22,7 +22,7 @@ import Testing
         #expect(try #require(hops.max()) <= 15 && hops.count { $0 == 0 } == 1)
     }
 
-    @Test func `every node has every event once, whatever is lost, doubled and overtaken`() throws {
+    @Test func `every node delivers every event once despite loss, duplication and reordering`() throws {
         let network = SimulatedNetwork(8, seed: 2)
         (network.loss, network.duplication, network.reordering) = (0.3, 0.3, 0.3)
         var ids: Set<EventID> = []
@@ -43,7 +43,7 @@ import Testing
         #expect(network.longestPayload <= MembershipOptions.maxPayloadBytes)
     }
 
-    @Test func `an event spreads in a minority, and crosses over after the healing`() throws {
+    @Test func `an event spreads within a minority partition, and to all nodes after healing`() throws {
         let network = SimulatedNetwork(7, seed: 3)
         network.isCut = { ($0.rawValue <= 2) != ($1.rawValue <= 2) }
         let small = try network.publish(0)
@@ -62,7 +62,7 @@ import Testing
             } != nil)
     }
 
-    @Test func `who was away, or is a new process, gets what it missed and is not forgotten yet`() throws {
+    @Test func `a restarted node catches up on missed events that have not expired`() throws {
         let network = SimulatedNetwork(4, seed: 4)
         network.crash(3)
         var ids: [EventID] = []
@@ -83,7 +83,7 @@ import Testing
         #expect(network.delivered.count == 4 * 60)
     }
 
-    @Test func `the origin learns who has an event, and over how many hops`() throws {
+    @Test func `the origin learns which nodes received an event, and over how many hops`() throws {
         let network = SimulatedNetwork(12, seed: 5)
         network.loss = 0.2
         let id = try network.publish(4)
@@ -135,7 +135,7 @@ import Testing
         effects.compactMap { if case .deliver(let event) = $0 { event } else { nil } }
     }
 
-    @Test func `an event is delivered once, with one hop more`() {
+    @Test func `an event is delivered once, with its hop count incremented`() {
         var node = make()
         let first = delivered(receive(.part(part(1, age: 40)), by: &node))
         #expect(first.map(\.hops) == [3] && first.map(\.age) == [.milliseconds(40)])
@@ -144,7 +144,7 @@ import Testing
         #expect(node.counters.duplicates == 1 && node.counters.delivered == 1)
     }
 
-    @Test func `also when it is forgotten an event is not delivered again`() {
+    @Test func `an event is not redelivered after it expires from the store`() {
         var node = make()
         _ = receive(.part(part(1)), by: &node)
         var effects: [EventGossip.Effect] = []
@@ -153,7 +153,7 @@ import Testing
         #expect(delivered(receive(.part(part(1)), by: &node, at: .zero + .seconds(61))).isEmpty)
     }
 
-    @Test func `what is sent on is as old as it came and was kept here`() throws {
+    @Test func `a forwarded event's age includes the time it was stored locally`() throws {
         var node = make()
         _ = receive(.part(part(1, age: 40)), by: &node)
         let now = Instant.zero + .milliseconds(2_000)
@@ -166,7 +166,7 @@ import Testing
         #expect(ages == [.milliseconds(2_040), .milliseconds(2_040), .milliseconds(2_040)])
     }
 
-    @Test func `parts come from anybody and in any order`() {
+    @Test func `event fragments are reassembled from any peer and in any order`() {
         var node = make()
         let body = (0..<4_096).map { UInt8(truncatingIfNeeded: $0 &* 7) }
         var found: [Event] = []
@@ -184,7 +184,7 @@ import Testing
         #expect(node.counters.malformed == 1)
     }
 
-    @Test func `what can't be published is refused by name, and what is kept has limits`() throws {
+    @Test func `an invalid publish is rejected with its reason, and the event store is bounded`() throws {
         var options = EventOptions()
         (options.maxEvents, options.maxBytes) = (8, 10_000)
         var node = make(options)
@@ -233,7 +233,7 @@ import Testing
         #expect(small.stored.count == 3 && small.storedBytes <= 3_000)
     }
 
-    @Test func `a comparison sends what the other one lacks, and only that`() throws {
+    @Test func `a digest is answered with exactly the events that the peer lacks`() throws {
         var node = make()
         for counter in 1...5 as ClosedRange<UInt64> { _ = receive(.part(part(counter)), by: &node) }
         var seen = SeenCounters()
@@ -260,7 +260,7 @@ import Testing
         #expect(try ask(beyond, .last, wantsAnswer: false).isEmpty, "that part was not compared")
     }
 
-    @Test func `a receipt is sent until it is noted, and then no more`() throws {
+    @Test func `a receipt is retransmitted until it is acknowledged`() throws {
         var node = make()
         _ = receive(.part(part(1, age: 30)), by: &node)
         func receipts(for span: Instant.TimeAmount) throws -> Int {
@@ -288,7 +288,7 @@ import Testing
         #expect(response == [.send(to: NodeID(4), payload: EventMessage.noted([receipt]).encode())])
     }
 
-    @Test func `a digest that does not fit goes on where it ended`() throws {
+    @Test func `an oversized digest continues where the previous datagram ended`() throws {
         let many = (1...300).map { NodeID($0) }
         var node = EventGossip(localID: NodeID(1), process: 1, peers: many, seed: 1, at: .zero)
         for origin in 2...300 as ClosedRange<UInt64> {
@@ -312,7 +312,7 @@ import Testing
         #expect(streams.count == 299 && Set(streams).count == 299 && ends.count > 3)
     }
 
-    @Test func `only the last two processes of a node are heeded`() {
+    @Test func `only events from a node's last two processes are accepted`() {
         var node = make()
         for process in [5, 6, 7] as [UInt64] {
             #expect(delivered(receive(.part(part(1, process: process)), by: &node)).count == 1)
@@ -326,7 +326,7 @@ import Testing
         #expect(node.counters.unknownOrigins == 1)
     }
 
-    @Test func `what was seen is kept in ranges, and the lowest gap is given up when there are too many`()
+    @Test func `seen counters are stored as ranges, and the lowest gap is dropped at the limit`()
         throws
     {
         var seen = SeenCounters()
@@ -342,7 +342,7 @@ import Testing
         #expect(try SeenCounters(from: &reader) == seen)
     }
 
-    @Test func `messages by byte, and what is malformed is counted`() throws {
+    @Test func `event messages encode to the expected bytes, and malformed ones are counted`() throws {
         #expect(
             EventMessage.part(part(3, topic: "ab", body: [7, 8])).encode()
                 == [1, 2, 5, 3, 2, 0xe0, 0xd4, 3, 0, 2, 0x61, 0x62, 2, 0, 7, 8])
@@ -370,7 +370,7 @@ import Testing
         #expect(node.counters.malformed > 10_000)
     }
 
-    @Test func `what is kept can be read by topic, and after a place`() {
+    @Test func `stored events can be listed by topic and after an index`() {
         var node = make()
         for counter in 1...6 as ClosedRange<UInt64> {
             _ = receive(.part(part(counter, topic: counter % 2 == 0 ? "even" : "odd")), by: &node)
@@ -384,7 +384,7 @@ import Testing
         #expect(counters("none", 0, 2).isEmpty)
     }
 
-    @Test func `nodes come and go`() {
+    @Test func `event gossip peers can be added and removed`() {
         var node = make()
         #expect(node.add(NodeID(9)) == true && node.add(NodeID(9)) == false)
         #expect(delivered(receive(.part(part(1, origin: 9)), by: &node, from: 9)).count == 1)
@@ -398,7 +398,7 @@ import Testing
         #expect(node.counters.unknownSenders == 1 && node.peers.isEmpty)
     }
 
-    @Test func `an event's name can be read back`() throws {
+    @Test func `an event ID round-trips through its text form`() throws {
         let id = EventID(origin: NodeID(3), process: 0x18f2a, counter: 7)
         #expect(id.description == "3-18f2a-7")
         #expect(EventID("3-18f2a-7") == id)

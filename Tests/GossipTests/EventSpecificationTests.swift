@@ -60,7 +60,7 @@ import Testing
         recordTransitions()
     }
 
-    @Test func `every stated step is taken, and none that is not stated`() throws {
+    @Test func `the observed event transitions are exactly those of the specification`() throws {
         let stated = Set(AlgorithmSpecification.event.transitions.map { "\($0.from) -> \($0.to)" })
         var seen: Set<String> = []
         for seed in 1...3 as ClosedRange<UInt64> {

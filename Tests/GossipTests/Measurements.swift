@@ -18,7 +18,7 @@ struct Measurements {
     }
 
     @Test(arguments: [3, 5, 50, 200], [0.0, 0.02])
-    func `how long until a crash is known to all`(count: Int, loss: Double) {
+    func `measures the time until all nodes detect a crash`(count: Int, loss: Double) {
         let limit = 3 * binaryLogarithm(Double(count))
         var suspected: [Double] = []
         var known: [Double] = []
@@ -39,7 +39,7 @@ struct Measurements {
         if count >= 50 { #expect(over == 0) }
     }
 
-    @Test(arguments: [0.02, 0.1, 0.3]) func `how often a living node is taken for dead`(loss: Double) {
+    @Test(arguments: [0.02, 0.1, 0.3]) func `measures how often a live node is declared dead`(loss: Double) {
         let network = SimulatedNetwork(200, seed: 1)
         network.loss = loss
         network.run(for: .seconds(900))
@@ -55,7 +55,7 @@ struct Measurements {
     }
 
     @Test(arguments: [3, 5, 12], [0.1, 0.2, 0.3])
-    func `how often and how long a living node is taken for dead in a small cluster`(
+    func `measures how often and how long a live node is declared dead in a small cluster`(
         count: Int, loss: Double
     ) {
         let network = SimulatedNetwork(count, seed: 1)
@@ -77,7 +77,7 @@ struct Measurements {
             "\(network.verdicts / count) verdicts in a node-hour, dead \(share) % of the time")
     }
 
-    @Test(arguments: [10, 50, 200]) func `what a node sends in a second`(count: Int) {
+    @Test(arguments: [10, 50, 200]) func `measures the bytes that a node sends per second`(count: Int) {
         let network = SimulatedNetwork(count, seed: 1)
         network.loss = 0.02
         network.run(for: .seconds(60))
@@ -90,7 +90,7 @@ struct Measurements {
         print("events \(Double(network.eventBytes - start.1) / each) B/s")
     }
 
-    @Test(arguments: [10, 50, 200]) func `how long until halves that were apart see each other again`(
+    @Test(arguments: [10, 50, 200]) func `measures the time to converge after a partition heals`(
         count: Int
     ) {
         var times: [Double] = []
@@ -107,7 +107,7 @@ struct Measurements {
     }
 
     @Test(arguments: [10, 50, 200], [0.0, 0.02, 0.3])
-    func `in how many rounds an event reaches 99 percent`(count: Int, loss: Double) throws {
+    func `measures the rounds until an event reaches 99 percent of nodes`(count: Int, loss: Double) throws {
         var rounds: [Double] = []
         var hops: [Double] = []
         var bytes: [Double] = []

@@ -84,7 +84,7 @@ import Testing
             source: NodeID(source))
     }
 
-    @Test func `who is suspected objects with a greater incarnation`() throws {
+    @Test func `a suspected node refutes the suspicion with a higher incarnation`() throws {
         var single = Single()
         single.receive(.ping(1), from: 2, [update(one, .suspect, 4)])
         #expect(single.node.incarnation == Incarnation(process: 10, refutation: 5))
@@ -100,13 +100,13 @@ import Testing
         #expect(single.node.counters.selfRefutations == 1)
     }
 
-    @Test func `an earlier process's greater number is objected to as well`() {
+    @Test func `a node also refutes an update with a higher incarnation from an earlier process`() {
         var single = Single()
         single.receive(.gossip, from: 2, [update(one, .dead, process: 99, 3)])
         #expect(single.node.incarnation == Incarnation(process: 99, refutation: 4))
     }
 
-    @Test func `rumours of older incarnations change nothing`() {
+    @Test func `updates about older incarnations are ignored`() {
         var single = Single()
         single.receive(.gossip, from: 2, refutation: 5)
         for state in MemberState.allCases { single.receive(.gossip, from: 3, [update(two, state, 4)]) }
@@ -121,7 +121,7 @@ import Testing
         #expect(single.node.state(of: two) == .alive)
     }
 
-    @Test func `the order in which rumours come does not matter`() {
+    @Test func `membership updates give the same state in any order`() {
         let updates = [
             update(two, .alive, 1), update(two, .suspect, 1), update(two, .dead, 1), update(two, .alive, 2),
             update(two, .suspect, 2),
@@ -139,7 +139,7 @@ import Testing
         }
     }
 
-    @Test func `who says in an answer that this node is dead hears at once that it is not`() throws {
+    @Test func `an ack that declares this node dead is refuted immediately`() throws {
         var single = Single()
         single.receive(.ack(9, two), from: 2, [update(one, .dead)])
         let response = try #require(single.sent.last)
@@ -149,7 +149,7 @@ import Testing
         #expect(single.sent.count == 1, "once is enough")
     }
 
-    @Test func `a suspect is asked four times before the verdict`() throws {
+    @Test func `a suspect is pinged four times before it is declared dead`() throws {
         var single = Single(peers: 7)
         single.receive(.gossip, from: 3, [update(two, .suspect)])
         for _ in 0..<200 where single.node.counters.finalPings == 0 {
@@ -165,7 +165,7 @@ import Testing
         #expect(calls.count >= 3 && calls.allSatisfy { $0.rumours.first?.state == .suspect })
     }
 
-    @Test func `a suspicion ends in death, and sooner the more confirm it`() throws {
+    @Test func `a suspect is declared dead sooner the more nodes confirm the suspicion`() throws {
         func death(_ confirmations: Int) throws -> Int64 {
             var single = Single(peers: 7)
             for source in 3..<(4 + UInt64(confirmations)) {
@@ -192,7 +192,7 @@ import Testing
         #expect(times[1] > 3_000 && times[1] < 9_000 && times[0] > times[1] && times[0] <= 9_000)
     }
 
-    @Test func `a node that wakes late gives suspects their time again, and says how long it slept`() throws {
+    @Test func `a node that wakes late extends its suspicion timers and reports the pause`() throws {
         var single = Single(peers: 7)
         single.receive(.gossip, from: 3, [update(two, .suspect)])
         let slept = single.node.deadline
@@ -207,7 +207,7 @@ import Testing
         #expect(single.node.state(of: two) == .dead)
     }
 
-    @Test func `a rumour is passed on three times log2 of n, and no more`() {
+    @Test func `an update is retransmitted exactly 3 * log2(n) times`() {
         var single = Single(peers: 7)
         single.receive(.gossip, from: 2, [update(three, .alive, 1)])
         for number in 0..<50 as Range<UInt32> { single.receive(.ping(number), from: 4) }
@@ -216,7 +216,7 @@ import Testing
         #expect(single.node.updates.count == 0)
     }
 
-    @Test func `a datagram carries as many rumours as fit, and the next ones carry the others`() {
+    @Test func `a datagram carries as many updates as fit, and later datagrams carry the rest`() {
         var single = Single(peers: 400)
         for member in 3..<400 as Range<UInt64> {
             single.receive(.gossip, from: 2, [update(NodeID(member), .dead, process: 1 << 60, 1)])
@@ -226,7 +226,7 @@ import Testing
         #expect(Set(single.sent.flatMap(\.rumours).map(\.member)).count >= 397)
     }
 
-    @Test func `who is suspect hears so first in every datagram that goes to it`() throws {
+    @Test func `every datagram to a suspect carries the suspicion as its first update`() throws {
         var single = Single()
         single.receive(.gossip, from: 3, [update(two, .suspect)])
         for number in 0..<60 as Range<UInt32> { single.receive(.ping(number), from: 2) }
@@ -234,7 +234,8 @@ import Testing
         #expect(single.sent.count == 60)
     }
 
-    @Test func `without an answer three others are asked, and their nacks keep the node's health`() throws {
+    @Test func `an unanswered ping triggers three indirect probes, whose nacks preserve local health`() throws
+    {
         for hasNacks in [true, false] {
             var single = Single(peers: 5)
             let probed = single.runToProbe()
@@ -259,7 +260,7 @@ import Testing
         }
     }
 
-    @Test func `answered probes bring the node's health back`() {
+    @Test func `acknowledged probes restore the node's local health`() {
         var single = Single(peers: 5)
         _ = single.runToProbe()
         single.run(until: single.now + .milliseconds(1_100))
@@ -274,7 +275,7 @@ import Testing
         #expect(single.node.view(at: single.now).health == 0)
     }
 
-    @Test func `a helper probes, answers, and says when it has no answer`() throws {
+    @Test func `an indirect prober pings the target, relays its ack, and nacks on timeout`() throws {
         var single = Single()
         single.receive(.pingRequest(77, three), from: 2)
         let ping = try #require(single.sent.last)
@@ -294,7 +295,7 @@ import Testing
         #expect(single.node.counters.unknownMembers == 1)
     }
 
-    @Test func `answers count only for the probe under way, from whom was probed`() throws {
+    @Test func `an ack counts only for the probe in flight, and only from the probed node`() throws {
         var single = Single()
         _ = single.runToProbe()
         let first = try #require(single.sent.first)
@@ -308,7 +309,7 @@ import Testing
         #expect(single.node.counters.acks == 1)
     }
 
-    @Test func `members come and go`() {
+    @Test func `members can be added and removed, up to the member limit`() {
         var single = Single(peers: 2)
         #expect(single.node.add(NodeID(9), at: .zero) == true)
         #expect(single.node.add(NodeID(9), at: .zero) == false)
@@ -327,7 +328,7 @@ import Testing
 
     // MARK: Encoding
 
-    @Test func `a message by byte`() {
+    @Test func `a membership message encodes to the expected bytes`() {
         var writer = ByteWriter()
         MembershipMessage(
             body: .ack(0x0403_0201, NodeID(5)), incarnation: Incarnation(process: 300, refutation: 2),
@@ -337,7 +338,7 @@ import Testing
         #expect(writer.bytes == [3, 0xac, 2, 2, 0, 3, 0x82, 1, 1, 2, 3, 4, 5, 2, 1, 10, 1, 3])
     }
 
-    @Test func `what is malformed is counted and changes nothing`() {
+    @Test func `a malformed membership message is counted and changes no state`() {
         var writer = ByteWriter()
         MembershipMessage(
             body: .pingRequest(9, three), incarnation: Incarnation(process: 10), isLeaving: false, health: 0,
@@ -362,7 +363,7 @@ import Testing
         #expect(single.node.counters.unknownSenders == 1)
     }
 
-    @Test func `no bytes stop the process`() {
+    @Test func `randomly corrupted membership messages never crash the process`() {
         var random = SeededRandom(seed: 5)
         var single = Single()
         var writer = ByteWriter()

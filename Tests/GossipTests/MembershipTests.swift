@@ -6,7 +6,7 @@ import Testing
 /// Whole clusters under virtual time.
 @Suite struct MembershipTests {
     @Test(arguments: [(3, 20), (5, 20), (24, 3)])
-    func `a crash is known to all within three periods times log2 of n`(count: Int, runs: Int) {
+    func `all nodes detect a crash within 3 * log2(n) protocol periods`(count: Int, runs: Int) {
         let limit = Instant.TimeAmount.milliseconds(Int(3_000 * binaryLogarithm(Double(count))))
         for seed in 1...UInt64(runs) {
             let network = SimulatedNetwork(count, seed: seed)
@@ -18,7 +18,7 @@ import Testing
         }
     }
 
-    @Test func `loss, doubling and overtaking kill nobody`() {
+    @Test func `light loss, duplication and reordering cause no node to be declared dead`() {
         let network = SimulatedNetwork(12, seed: 1)
         (network.loss, network.duplication, network.reordering) = (0.05, 0.1, 0.2)
         network.run(for: .seconds(300))
@@ -28,7 +28,7 @@ import Testing
         #expect(network.nodes.contains { $0.membership.counters.indirectAcks > 0 })
     }
 
-    @Test func `under heavy loss who is suspected objects, and stays`() {
+    @Test func `under heavy loss, suspected nodes refute the suspicion and remain members`() {
         let network = SimulatedNetwork(8, seed: 3)
         network.loss = 0.35
         network.run(for: .seconds(300))
@@ -41,7 +41,7 @@ import Testing
         #expect(refuted > 0)
     }
 
-    @Test func `three nodes that lose every fifth datagram rarely bury each other, and not for long`() {
+    @Test func `at 20 percent loss, three nodes declare each other dead only rarely and briefly`() {
         let network = SimulatedNetwork(3, seed: 2)
         network.loss = 0.2
         network.delay = .milliseconds(10)..<(.milliseconds(50))
@@ -56,7 +56,7 @@ import Testing
         #expect(network.verdicts <= 20 && wrong < 360, "\(network.verdicts) verdicts, \(wrong) wrong looks")
     }
 
-    @Test func `a node that was restarted is believed at once, and is a new process`() {
+    @Test func `a restarted node is quickly seen as alive, with a new process incarnation`() {
         let network = SimulatedNetwork(5, seed: 4)
         network.run(for: .seconds(5))
         network.crash(2)
@@ -70,7 +70,7 @@ import Testing
         if case .restarted = last?.what.cause {} else { Issue.record("\(String(describing: last))") }
     }
 
-    @Test func `who leaves has left, and is not taken for dead`() {
+    @Test func `a node that leaves gracefully is marked as left, not as dead`() {
         let network = SimulatedNetwork(6, seed: 5)
         network.run(for: .seconds(5))
         network.leave(3)
@@ -86,7 +86,7 @@ import Testing
         #expect(network.run(atMost: .seconds(10)) { network.isConverged } != nil)
     }
 
-    @Test(arguments: [4, 10]) func `halves that were apart see each other again`(count: Int) {
+    @Test(arguments: [4, 10]) func `membership converges after a partition heals`(count: Int) {
         let network = SimulatedNetwork(count, seed: 6)
         network.run(for: .seconds(5))
         network.isCut = { $0.rawValue % 2 != $1.rawValue % 2 }
@@ -97,7 +97,7 @@ import Testing
         #expect(network.run(atMost: .seconds(60)) { network.isConverged } != nil)
     }
 
-    @Test func `a node that stood still blames nobody, and tells of it`() throws {
+    @Test func `a paused node suspects no peer on resuming, and reports its pause`() throws {
         for seed in 1...5 as ClosedRange<UInt64> {
             let network = SimulatedNetwork(5, seed: seed)
             network.run(for: .seconds(5))
@@ -122,7 +122,7 @@ import Testing
         }
     }
 
-    @Test func `a pause that interrupts a suspicion does not end it`() {
+    @Test func `a node that pauses during a suspicion does not declare the suspect dead`() {
         let network = SimulatedNetwork(5, seed: 7)
         network.run(for: .seconds(5))
         // Node 0 suspects node 1, which is briefly partitioned. Then node 0 itself pauses.
@@ -139,7 +139,7 @@ import Testing
         #expect(verdicts.isEmpty)
     }
 
-    @Test func `a crash and broken ways can be told apart`() throws {
+    @Test func `the diagnosis distinguishes a crash from broken links`() throws {
         let network = SimulatedNetwork(6, seed: 8)
         network.run(for: .seconds(40))
         // The link from node 0 to node 1 is blocked, nodes 2 and 3 can't reach each other, and node 5 is
@@ -171,7 +171,7 @@ import Testing
         #expect(network.verdicts <= 5, "only the crashed one was taken for dead")
     }
 
-    @Test func `a way that breaks in one direction is never said to be broken in the other one`() {
+    @Test func `a one-way link failure is never diagnosed in the wrong direction`() {
         let network = SimulatedNetwork(3, seed: 4)
         network.run(for: .seconds(20))
         network.isCut = { from, to in (from, to) == (NodeID(1), NodeID(2)) }
@@ -185,7 +185,7 @@ import Testing
         #expect(told.isSuperset(of: [.onewayTo, .onewayFrom]))
     }
 
-    @Test func `what a node sends does not grow with the cluster`() {
+    @Test func `membership traffic per node does not grow with the cluster size`() {
         let rates = [6, 24].map { count in
             let network = SimulatedNetwork(count, seed: 9)
             network.run(for: .seconds(30))
@@ -196,7 +196,7 @@ import Testing
         #expect(rates[1] <= rates[0] + 5 && rates[0] < 100, "\(rates) bytes a second")
     }
 
-    @Test func `when half of a cluster is gone no datagram is too long`() {
+    @Test func `no datagram exceeds the size limit when half of the cluster crashes`() {
         let network = SimulatedNetwork(70, seed: 10, options: MembershipOptions())
         network.run(for: .seconds(3))
         for index in 0..<35 { network.crash(index) }
@@ -205,7 +205,7 @@ import Testing
         #expect(network.longestPayload > 200)
     }
 
-    @Test func `one seed, one run`() {
+    @Test func `the same seed reproduces the same membership transitions`() {
         func run(_ seed: UInt64) -> [MemberTransition] {
             let network = SimulatedNetwork(6, seed: seed)
             network.loss = 0.3

@@ -7,7 +7,7 @@ import Testing
 @Suite struct PhiDetectorTests {
     private func at(_ seconds: Double) -> Instant { Instant(nanoseconds: Int64(seconds * 1e9)) }
 
-    @Test func `phi grows with the silence, and follows the normal distribution`() throws {
+    @Test func `phi grows with the time since the last arrival, following the normal distribution`() throws {
         var detector = PhiDetector()
         #expect(detector.phi(at: at(1)) == nil && detector.verdict(at: at(1)) == .unknown)
         // Intervals alternate between 0.5 and 1.5 seconds, for a mean of 1 and a deviation of 0.5.
@@ -27,7 +27,7 @@ import Testing
         #expect(try #require(detector.phi(at: at(time + 1e6))).isFinite)
     }
 
-    @Test func `it forgets old habits`() throws {
+    @Test func `the phi detector adapts to a new arrival interval`() throws {
         var detector = PhiDetector()
         for second in 0..<100 { detector.recordArrival(at: at(Double(second))) }
         #expect(detector.verdict(at: at(109)) == .hopeless)
@@ -38,7 +38,7 @@ import Testing
         #expect(detector.phi(at: at(1_119)) == before, "an earlier instant tells nothing")
     }
 
-    @Test func `logarithm and exponential are those of the C library`() {
+    @Test func `logarithm and exponential match the C library`() {
         var random = SeededRandom(seed: 1)
         for _ in 0..<2_000 {
             let value = Double(random.next(below: 1 << 40) + 1) / 65_536

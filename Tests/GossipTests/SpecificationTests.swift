@@ -73,7 +73,7 @@ import Testing
         return seen
     }
 
-    @Test func `every stated step is taken in trouble, and none that is not stated`() {
+    @Test func `the membership transitions under faults are exactly those of the specification`() {
         let stated = Set(
             AlgorithmSpecification.membership.transitions.map { Self.text($0.from, $0.to, $0.cause) })
         var seen = Self.rareSteps()
@@ -84,7 +84,7 @@ import Testing
         #expect(stated.subtracting(seen).isEmpty, "stated, but never taken")
     }
 
-    @Test func `every message by byte has a name`() {
+    @Test func `the specification names every membership message kind`() {
         #expect(
             AlgorithmSpecification.membership.messages.map(\.name)
                 == ["ping", "ping_request", "ack", "nack", "tell"])

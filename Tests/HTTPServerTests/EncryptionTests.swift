@@ -58,7 +58,7 @@ private final class Certificates {
 @Suite(.serialized, .timeLimit(.minutes(1))) struct EncryptionTests {
     init() { SignalSource.ignoreBrokenPipes() }
 
-    @Test func `one port speaks TLS and plain text`() throws {
+    @Test func `one port serves both TLS and plaintext`() throws {
         let certificates = try Certificates()
         let server = try TestServer(secrets: try certificates.secrets())
         var encrypted = certificates.client()
@@ -72,7 +72,7 @@ private final class Certificates {
         #expect(server.now.counters.accepted == 2)
     }
 
-    @Test func `long bodies come whole in both directions`() throws {
+    @Test func `large bodies arrive intact in both directions`() throws {
         let certificates = try Certificates()
         let server = try TestServer(secrets: try certificates.secrets())
         var client = certificates.client()
@@ -85,7 +85,7 @@ private final class Certificates {
         #expect(poured.body.count == 3_000_000)
     }
 
-    @Test func `who shows a certificate is known by its name`() throws {
+    @Test func `a client is identified by the name in its certificate`() throws {
         let certificates = try Certificates()
         try certificates.make(.client(name: "alice"), as: "alice")
         let server = try TestServer(secrets: try certificates.secrets(asksClients: true))
@@ -95,7 +95,7 @@ private final class Certificates {
         }
     }
 
-    @Test func `certificates that don't hold are refused`() throws {
+    @Test func `expired and untrusted client certificates are rejected`() throws {
         let certificates = try Certificates()
         let others = try Certificates()
         try certificates.make(.client(name: "late"), as: "late", days: -1)
@@ -115,7 +115,7 @@ private final class Certificates {
         #expect(server.now.counters.requests == 0)
     }
 
-    @Test func `new certificates count from the next connection on`() throws {
+    @Test func `a reloaded certificate applies only to new connections`() throws {
         let certificates = try Certificates()
         let secrets = try certificates.secrets()
         let server = try TestServer(secrets: secrets)
@@ -134,7 +134,7 @@ private final class Certificates {
         #expect(try old.perform(CurlRequest("GET", "https://\(server.address)/who")).text == "nobody true")
     }
 
-    @Test func `an open connection ends when its authority is removed`() throws {
+    @Test func `an open connection is closed when its client's CA is removed`() throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         try certificates.make(.client(name: "alice"), as: "alice")
         let secrets = try certificates.secrets(asksClients: true)
@@ -152,7 +152,7 @@ private final class Certificates {
         }
     }
 
-    @Test func `each authority makes only its own kind of identity`() throws {
+    @Test func `the node CA authenticates only nodes, and the client CA only users`() throws {
         let (nodes, users) = (try Certificates(), try Certificates())
         try nodes.make(.client(name: "root"), as: "root")
         try nodes.write(try users.authority.makeKeyPair(for: .client(name: "alice"), days: 1), as: "alice")
@@ -219,7 +219,7 @@ private final class Certificates {
         #expect(secrets.expiries.map(\.time) == [localID.expiry, localID.expiry])
     }
 
-    @Test func `a node without peers accepts a certificate of another authority`() throws {
+    @Test func `a node without peers accepts a certificate from another CA`() throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let secrets = try certificates.secrets(asksClients: true)
         secrets.setMembership(url: "https://localhost:7071", hasPeers: false)
@@ -250,7 +250,7 @@ private final class Certificates {
         #expect(secrets.refresh().hasChanged && secrets.warnings(hasPeers: true).isEmpty)
     }
 
-    @Test func `a kept connection whose certificate is outdated is replaced without an error`() throws {
+    @Test func `a reused connection with an outdated certificate is replaced without an error`() throws {
         let (certificates, others) = (try Certificates(), try Certificates())
         let secrets = try certificates.secrets()
         let server = try TestServer(secrets: secrets)
@@ -272,7 +272,7 @@ private final class Certificates {
         #expect(server.reaches { $0.counters.accepted == 2 && $0.counters.requests == 2 })
     }
 
-    @Test func `a file in UTF-16 that libcurl reads is named as the cause`() throws {
+    @Test func `the error names UTF-16 as the cause when libcurl cannot read a PEM file`() throws {
         let certificates = try Certificates()
         let server = try TestServer(secrets: try certificates.secrets())
         let pair = try certificates.authority.makeKeyPair(for: .client(name: "alice"), days: 1)
@@ -285,7 +285,7 @@ private final class Certificates {
         #expect(error?.reason.contains("UTF-16") == true, "\(error?.reason ?? "")")
     }
 
-    @Test func `PEM files are read however they were saved`() throws {
+    @Test func `PEM files load regardless of encoding, BOM and line endings`() throws {
         let certificates = try Certificates()
         let pair = try certificates.authority.makeKeyPair(for: .node(name: "n1", hosts: ["a"]), days: 1)
         let variants: [([UInt8]) -> [UInt8]] = [
@@ -303,7 +303,7 @@ private final class Certificates {
         }
     }
 
-    @Test func `who is refused while sending hears the answer`() throws {
+    @Test func `a client rejected while still uploading receives the 413 response`() throws {
         let certificates = try Certificates()
         var limits = Limits()
         limits.body = 100_000
@@ -316,7 +316,7 @@ private final class Certificates {
         }
     }
 
-    @Test func `who begins to shake hands and stops is let go`() throws {
+    @Test func `a stalled TLS handshake times out`() throws {
         let certificates = try Certificates()
         var limits = Limits()
         limits.headTimeout = .milliseconds(200)
@@ -327,7 +327,7 @@ private final class Certificates {
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
-    @Test func `those who stop shaking hands keep out nobody`() throws {
+    @Test func `stalled TLS handshakes do not block other clients`() throws {
         let certificates = try Certificates()
         var limits = Limits()
         limits.headTimeout = .seconds(600)
@@ -340,7 +340,7 @@ private final class Certificates {
         withExtendedLifetime(silent) {}
     }
 
-    @Test func `bodies of all lengths come whole over a connection that is used much`() throws {
+    @Test func `bodies of many sizes arrive intact over one reused connection`() throws {
         let certificates = try Certificates()
         let server = try TestServer(secrets: try certificates.secrets())
         var client = certificates.client()
@@ -355,7 +355,7 @@ private final class Certificates {
         #expect(server.now.counters.accepted == 1)
     }
 
-    @Test func `files that can't be used are named`() throws {
+    @Test func `the error names the unusable certificate or key file`() throws {
         let certificates = try Certificates()
         let directory = certificates.directory
         for (certificate, key, part) in [

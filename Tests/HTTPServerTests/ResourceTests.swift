@@ -6,7 +6,7 @@ import Primitives
 import Testing
 
 @Suite(.serialized, .timeLimit(.minutes(1))) struct ResourceTests {
-    @Test func `idle connections cost nothing and are closed in time`() throws {
+    @Test func `idle connections cause no busy polling and are closed after the idle timeout`() throws {
         var limits = Limits()
         limits.keepAliveIdle = .milliseconds(1500)
         let server = try TestServer(limits: limits)
@@ -34,7 +34,7 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 }, "idle connections end at their deadline")
     }
 
-    @Test func `a client that says nothing is closed`() throws {
+    @Test func `a silent client is disconnected, and an incomplete request gets 408`() throws {
         var limits = Limits()
         limits.headTimeout = .milliseconds(100)
         let server = try TestServer(limits: limits)
@@ -45,7 +45,7 @@ import Testing
         #expect(slow.read { _ in false }.hasPrefix("HTTP/1.1 408 "))
     }
 
-    @Test func `a connection beyond the limit is told so`() throws {
+    @Test func `a connection over the limit gets 503 and is closed`() throws {
         let server = try TestServer(maxConnections: 2)
         let first = try Client(server)
         let second = try Client(server)
@@ -68,7 +68,7 @@ import Testing
         #expect(server.now.counters.rejected == 1)
     }
 
-    @Test func `whom places are kept for comes through however many others there are`() throws {
+    @Test func `reserved slots admit priority requests when the connection limit is reached`() throws {
         let server = try TestServer(maxConnections: 2, reserve: .init(slots: 3) { $0.method == .delete })
         let (ordinary, delete) = (
             "GET /a HTTP/1.1\r\nHost: x\r\n\r\n", "DELETE /a HTTP/1.1\r\nHost: x\r\n\r\n"
@@ -105,7 +105,7 @@ import Testing
         #expect(later.expects("/a?"))
     }
 
-    @Test func `a body that is too long is refused, and reading stops`() throws {
+    @Test func `an oversized body gets 413, and the server stops reading`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("PUT /x HTTP/1.1\r\nHost: x\r\nContent-Length: 104857600\r\n\r\n")
@@ -118,7 +118,7 @@ import Testing
         #expect(server.now.counters.bytesReceived < 20_000_000)
     }
 
-    @Test func `of bodies that are too much together one is taken`() throws {
+    @Test func `when concurrent uploads exceed the buffer budget, at least one succeeds`() throws {
         var limits = Limits()
         limits.partialBodies = 1 << 20
         let server = try TestServer(limits: limits)
@@ -138,7 +138,7 @@ import Testing
         #expect(later.read { $0.contains("\r\n\r\n") }.hasPrefix("HTTP/1.1 200"))
     }
 
-    @Test func `a server out of descriptors refuses without spinning and recovers`() async {
+    @Test func `a server out of file descriptors rejects clients without spinning and recovers`() async {
         await #expect(processExitsWith: .success) {
             let server = try TestServer()
             let client = try Client(server)
@@ -176,7 +176,7 @@ import Testing
         }
     }
 
-    @Test func `a server that shuts down lets requests end and idle connections go`() throws {
+    @Test func `shutdown lets in-flight requests finish and closes idle connections`() throws {
         let server = try TestServer()
         let idle = try Client(server)
         idle.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -200,7 +200,7 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
-    @Test func `the owner can close a connection at once, and talking to it then does nothing`() throws {
+    @Test func `the owner can close a connection immediately, and later writes to it do nothing`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -212,7 +212,7 @@ import Testing
 }
 
 @Suite struct DeadlineWheelTests {
-    @Test func `a slot is reported after its deadline and soon`() {
+    @Test func `a timer fires shortly after its deadline, never before`() {
         var wheel = TimerWheel(at: .zero)
         #expect(wheel.deadline == .never)
         var random = SeededRandom(seed: 1)
@@ -238,7 +238,7 @@ import Testing
         #expect(seen == 1000)
     }
 
-    @Test func `a far deadline is looked at within one turn of the wheel`() {
+    @Test func `a distant deadline is rechecked within one rotation of the wheel`() {
         let start = Instant(nanoseconds: 123_456_789_012)
         var wheel = TimerWheel(at: start)
         let tick = wheel.tick(for: start + .seconds(3600))

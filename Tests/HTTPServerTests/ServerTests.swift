@@ -21,7 +21,7 @@ import Testing
             })
     }
 
-    @Test func `a request may come in pieces`() throws {
+    @Test func `a request may arrive in several TCP segments`() throws {
         let server = try TestServer()
         let client = try Client(server)
         for piece in ["PUT /x HT", "TP/1.1\r\nHost: x\r\nContent-Le", "ngth: 10\r\n\r", "\n01234", "56789"] {
@@ -42,7 +42,7 @@ import Testing
         #expect(server.now.turns < 200)
     }
 
-    @Test func `a pipelined request waits for the one before, and reading stops`() throws {
+    @Test func `a pipelined request waits for the previous one, and reading pauses`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /wait HTTP/1.1\r\nHost: x\r\n\r\nGET /next HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -61,7 +61,7 @@ import Testing
         #expect(server.reaches { $0.counters.requests == 3002 })
     }
 
-    @Test func `a client that ends its side after a request gets its answer and then the end`() throws {
+    @Test func `a half-closed client gets its response before the connection closes`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /a HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -79,7 +79,7 @@ import Testing
         #expect(server.reaches { $0.openConnections == 0 })
     }
 
-    @Test func `Connection close ends the connection after the answer`() throws {
+    @Test func `Connection: close closes the connection after the response`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /a HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
@@ -89,7 +89,7 @@ import Testing
         #expect(other.read { _ in false }.hasSuffix("/a?close|end"))
     }
 
-    @Test func `a reset while a request is under way is reported, and nothing leaks`() throws {
+    @Test func `a reset during an in-flight request is reported and leaks no connection`() throws {
         let server = try TestServer()
         for _ in 0..<20 {
             let client = try Client(server)
@@ -113,7 +113,7 @@ import Testing
         #expect(server.now.closed == 20, "only a request that the owner has is worth a report")
     }
 
-    @Test func `the end of a watched connection is reported even when it is idle`() throws {
+    @Test func `a watched connection's close is reported even when it is idle`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /watch HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -131,7 +131,7 @@ import Testing
             "a watched client that ends its side is gone")
     }
 
-    @Test func `a large answer arrives whole although the client reads late`() throws {
+    @Test func `a large response arrives intact when the client reads late`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /big?30000000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
@@ -158,7 +158,7 @@ import Testing
         #expect(server.now.closed == 1, "an answered request is not the owner's any more")
     }
 
-    @Test func `the kernel takes little of a stream that is not read, and all of it once it is`() throws {
+    @Test func `the kernel buffers little of an unread stream, and all of it arrives once read`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /pour?8000000 HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
@@ -174,7 +174,7 @@ import Testing
         #expect(client.countToEnd() > 8_000_000)
     }
 
-    @Test func `many streams are written in several turns, after the answers`() throws {
+    @Test func `writes to many streams are spread over several turns, after normal responses`() throws {
         let server = try TestServer()
         var listeners: [Client] = []
         for _ in 0..<700 {
@@ -207,7 +207,7 @@ import Testing
         #expect(client.expects("/a?"))
     }
 
-    @Test func `a stream ends when the client does`() throws {
+    @Test func `a stream ends when the client half-closes`() throws {
         let server = try TestServer()
         let client = try Client(server)
         client.send("GET /flood?50000 HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -217,7 +217,7 @@ import Testing
     }
 
     @Test(arguments: [true, false])
-    func `a client that vanishes without an end is missed`(whileTold: Bool) throws {
+    func `a client that disappears without closing its connection is detected`(whileTold: Bool) throws {
         let server = try TestServer()
         let (vanishing, staying) = (try Client(server), try Client(server))
         for client in [vanishing, staying] {

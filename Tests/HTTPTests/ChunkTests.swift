@@ -54,9 +54,11 @@ import Testing
             .bad("H19 size \($0)", put("\($0)\r\nhello\r\n0\r\n\r\n"))
         }
 
-    @Test(arguments: cases) func `chunked bodies`(row: Case) { row.check() }
+    @Test(arguments: cases) func `chunked bodies are decoded, and malformed ones are rejected`(row: Case) {
+        row.check()
+    }
 
-    @Test func `a million chunks of one byte cost no more than their bytes`() {
+    @Test func `a flood of one-byte chunks gets 413 as soon as it exceeds the body limit`() {
         var limits = Limits()
         limits.body = 100_000
         var connection = Connection(limits: limits, at: Exchange.context)

@@ -2,15 +2,20 @@ import HTTP
 import Testing
 
 @Suite struct HeadTests {
-    @Test(arguments: HeadCases.lengths) func `bodies of announced length`(row: Case) { row.check() }
-    @Test(arguments: HeadCases.codings) func `transfer codings`(row: Case) { row.check() }
-    @Test(arguments: HeadCases.lines) func `header lines`(row: Case) { row.check() }
+    @Test(arguments: HeadCases.lengths) func `Content-Length headers are parsed and validated`(row: Case) {
+        row.check()
+    }
+    @Test(arguments: HeadCases.codings) func `Transfer-Encoding headers are parsed and validated`(row: Case) {
+        row.check()
+    }
+    @Test(arguments: HeadCases.lines) func `header lines are parsed and validated`(row: Case) { row.check() }
     @Test(arguments: HeadCases.hosts) func `hosts`(row: Case) { row.check() }
-    @Test(arguments: HeadCases.requestLines) func `request lines and connection options`(row: Case) {
+    @Test(arguments: HeadCases.requestLines)
+    func `request lines and connection options are parsed and validated`(row: Case) {
         row.check()
     }
 
-    @Test func `fields are found by name in any case and without white space around the value`() {
+    @Test func `headers are looked up case-insensitively, with whitespace trimmed from values`() {
         let text =
             """
             GET http://over:1/ HTTP/1.1\r\nHost: h\r\nIf-MATCH: \t\"42\" \r\nX-A: 1\r\nx-a: 2\r\nX-B: \
@@ -27,7 +32,7 @@ import Testing
         #expect(request?.declaresBody == false)
     }
 
-    @Test func `a request can be made without a connection`() {
+    @Test func `a request can be constructed without a connection`() {
         let request = Request(
             method: .put, target: "/kv/a?prev", fields: [("Host", "n1:7070"), ("If-Match", "*")], body: [1])
         #expect(Exchange.describe(request) == "put /kv/a?prev \u{1}")

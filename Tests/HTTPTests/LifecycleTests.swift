@@ -49,7 +49,7 @@ struct TestConnection {
 
     // MARK: Expect
 
-    @Test func `H55, H57: one hundred is said at once, and once`() {
+    @Test func `H55, H57: 100 Continue is sent immediately and only once`() {
         var played = TestConnection()
         played.receive(Self.put + "Expect: 100-Continue\r\n\r\n")
         #expect(played.sent() == "HTTP/1.1 100 Continue\r\n\r\n")
@@ -62,7 +62,7 @@ struct TestConnection {
         #expect(played.connection.nextRequest() != nil)
     }
 
-    @Test func `H56: a refusal is said instead of one hundred`() {
+    @Test func `H56: a rejected request gets its error instead of 100 Continue`() {
         var large = TestConnection()
         large.receive(
             "PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999\r\nExpect: 100-continue\r\n\r\n")
@@ -91,12 +91,12 @@ struct TestConnection {
         "PUT /a HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n5\r\nhello\r\n",
         "\r\n",
     ])
-    func `H8, H26: an incomplete request has no effect and no answer`(text: String) {
+    func `H8, H26: an incomplete request has no effect and gets no response`(text: String) {
         let exchange = Exchange(text, ending: true)
         #expect(exchange.requests == [] && exchange.output == "" && exchange.isEnded)
     }
 
-    @Test func `H59: a half-closed client gets its answers, pipelined ones too`() {
+    @Test func `H59: a half-closed client gets all its responses, including pipelined ones`() {
         var played = TestConnection()
         played.receive(Self.get + Self.get + "GET /half")
         #expect(played.connection.nextRequest() != nil)
@@ -111,7 +111,7 @@ struct TestConnection {
         #expect(played.connection.shouldClose && !played.connection.wantsShutdown)
     }
 
-    @Test func `H60: a half-closed stream is over`() {
+    @Test func `H60: a half-close ends an open-ended stream`() {
         var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
@@ -154,7 +154,7 @@ struct TestConnection {
         #expect(bodies.map(String.init) == paths)
     }
 
-    @Test func `what waits behind a request under way is bounded`() {
+    @Test func `input buffered behind an in-flight request is limited to 64 KiB`() {
         var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
@@ -166,7 +166,7 @@ struct TestConnection {
         #expect(received == 64 * 1024)
     }
 
-    @Test func `the next request is held back while too much output waits`() {
+    @Test func `the next request is held back while too much output is buffered`() {
         var played = TestConnection()
         played.receive(Self.get + Self.get)
         _ = played.connection.nextRequest()
@@ -178,13 +178,13 @@ struct TestConnection {
 
     // MARK: Deadlines
 
-    @Test func `H64: a client that says nothing is closed without a word`() {
+    @Test func `H64: a silent client is disconnected without a response`() {
         var played = TestConnection()
         played.expire(after: 10)
         #expect(played.connection.shouldClose && played.sent() == "")
     }
 
-    @Test func `H63: a slow head is answered 408 ten seconds after its beginning`() {
+    @Test func `H63: incomplete headers get 408 ten seconds after the request began`() {
         var played = TestConnection()
         played.receive("GET /a HT")
         played.wait(9)
@@ -194,7 +194,7 @@ struct TestConnection {
         #expect(played.connection.wantsShutdown)
     }
 
-    @Test func `between requests a client may wait for 75 seconds, in a head for ten`() {
+    @Test func `the idle timeout is 75 seconds, and the header timeout is 10 seconds`() {
         var played = TestConnection()
         played.receive(Self.get)
         #expect(played.connection.nextRequest() != nil)
@@ -215,14 +215,14 @@ struct TestConnection {
         #expect(played.connection.shouldClose && played.sent() == "")
     }
 
-    @Test func `H9: a body that pauses is answered 408 after thirty seconds`() {
+    @Test func `H9: a stalled body gets 408 after 30 seconds`() {
         var played = TestConnection()
         played.receive(Self.put + "\r\nhel")
         played.expire(after: 30)
         #expect(played.sent().hasPrefix("HTTP/1.1 408"))
     }
 
-    @Test func `a body that only drips is answered 408 too`() {
+    @Test func `a body that trickles in too slowly gets 408`() {
         var played = TestConnection()
         played.receive("PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 1000000\r\n\r\n")
         var seconds = 0
@@ -236,7 +236,7 @@ struct TestConnection {
         #expect(seconds == 40)
     }
 
-    @Test func `H62: a client that takes nothing is dropped, one that takes something is not`() {
+    @Test func `H62: a client is dropped only when it stops reading for the write timeout`() {
         var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
@@ -247,7 +247,7 @@ struct TestConnection {
         #expect(played.connection.shouldClose && played.connection.outputCount == 0)
     }
 
-    @Test func `a client that takes a long answer slowly is not idle`() {
+    @Test func `a client that reads a long response slowly is not treated as idle`() {
         var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()
@@ -262,7 +262,7 @@ struct TestConnection {
 
     // MARK: Close by the server
 
-    @Test func `H89: after a refusal reading stops, then lingers for 16 MiB or a second`() {
+    @Test func `H89: after a rejection, reading stops and the close lingers for 16 MiB or 1 second`() {
         for byTime in [true, false] {
             var played = TestConnection()
             played.receive("PUT /a HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999\r\n\r\nxxxx")
@@ -290,7 +290,7 @@ struct TestConnection {
         #expect(played.connection.shouldClose)
     }
 
-    @Test func `a finishing server closes idle connections and lets others have their answer`() {
+    @Test func `draining closes idle connections and lets in-flight requests finish`() {
         var idle = TestConnection()
         idle.wait(1)
         idle.connection.drain(at: idle.context)
@@ -307,7 +307,7 @@ struct TestConnection {
     }
 
     @Test(arguments: [true, false])
-    func `a finishing server answers a request that was on its way`(isFirst: Bool) {
+    func `a draining connection still serves a request that was already in transit`(isFirst: Bool) {
         func begun() -> TestConnection {
             var played = TestConnection()
             if !isFirst {
@@ -334,7 +334,7 @@ struct TestConnection {
         #expect(silent.connection.wantsShutdown && !silent.connection.shouldClose)
     }
 
-    @Test func `H65: what is given up takes no more answers`() {
+    @Test func `H65: an abandoned connection ignores further requests and responses`() {
         var played = TestConnection()
         played.receive(Self.get)
         _ = played.connection.nextRequest()

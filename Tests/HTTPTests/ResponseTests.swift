@@ -19,7 +19,7 @@ import Testing
 
     static let start = "HTTP/1.1 200 OK\r\nServer: parley/test\r\nDate: Thu, 01 Jan 1970 00:00:00 GMT\r\n"
 
-    @Test func `an answer has status, server, date, its fields and a length`() {
+    @Test func `a response has a status line, Server, Date, its headers and Content-Length`() {
         let (text, _) = Self.response { played in
             var response = Response(status: 200, contentType: "text/plain", body: Array("ok\n".utf8))
             response.setField("ETag", "\"42\"")
@@ -31,7 +31,7 @@ import Testing
                 + "Parley-Revision: 18446744073709551615\r\nContent-Length: 3\r\n\r\nok\n")
     }
 
-    @Test func `the date follows the clock`() {
+    @Test func `the Date header follows the wall clock`() {
         var context = Exchange.context
         context.advance(to: Instant(nanoseconds: 1), wallTime: WallTime(milliseconds: 1_000))
         var connection = Connection(at: context)
@@ -56,7 +56,7 @@ import Testing
         #expect(again.connection.nextRequest() != nil)
     }
 
-    @Test func `an answer may close, and HTTP 1.0 is told whether it keeps alive`() {
+    @Test func `a response can close the connection, and HTTP/1.0 gets a Connection header`() {
         let (closing, played) = Self.response { played in
             var response = Response(status: 200)
             response.closes = true
@@ -72,12 +72,12 @@ import Testing
         #expect(retained.contains("\r\nConnection: keep-alive\r\n") && !open.connection.wantsShutdown)
     }
 
-    @Test func `a status without a phrase of its own is still a status line`() {
+    @Test func `a status with no reason phrase still produces a valid status line`() {
         let (text, _) = Self.response { $0.respond(299) }
         #expect(text.hasPrefix("HTTP/1.1 299 \r\nServer"))
     }
 
-    @Test func `H80: a value never ends its line`() {
+    @Test func `H80: control characters in a header value are escaped`() {
         var response = Response(status: 200)
         response.setField("Location", "/kv/a\r\nSet-Cookie: x=1\0\u{7f}\t\u{e9}")
         #expect(response.fieldText("location") == "/kv/a%0D%0ASet-Cookie: x=1%00%7F\t\u{e9}")
@@ -85,7 +85,7 @@ import Testing
         #expect(!text.contains("\r\nSet-Cookie"))
     }
 
-    @Test func `setting a field replaces it, adding does not`() {
+    @Test func `setField replaces a header, and addField appends one`() {
         var response = Response(status: 200, contentType: "text/plain", body: [])
         response.setField("content-type", "application/json")
         response.addField("Link", "<a>")
@@ -99,7 +99,7 @@ import Testing
             ))
     }
 
-    @Test func `an error of the connection is a problem that tells that nothing was applied`() {
+    @Test func `a protocol error is a problem response that reports nothing was applied`() {
         let exchange = Exchange("GET / HTTP/1.1\r\n\r\n")
         #expect(
             exchange.output
@@ -113,7 +113,7 @@ import Testing
 
     // MARK: Streams
 
-    @Test func `a stream is chunked, and the connection goes on after it`() {
+    @Test func `a stream is chunked, and the connection stays open afterwards`() {
         let (text, played) = Self.response { played in
             played.connection.beginStream(Response(status: 200, body: Array("a\n".utf8)), at: played.context)
             #expect(played.connection.isStreaming)
@@ -129,7 +129,7 @@ import Testing
         #expect(!played.connection.wantsShutdown && !played.connection.isStreaming)
     }
 
-    @Test func `a stream to HTTP 1.0 ends with the connection`() {
+    @Test func `a stream to an HTTP/1.0 client ends by closing the connection`() {
         let request = Self.request("GET", version: "1.0", lines: "Connection: keep-alive\r\n")
         let (text, played) = Self.response(request) { played in
             played.connection.beginStream(Response(status: 200), at: played.context)
@@ -140,7 +140,7 @@ import Testing
         #expect(played.connection.wantsShutdown)
     }
 
-    @Test func `a stream of known length has one, and is seen to be cut off if it falls short`() {
+    @Test func `a fixed-length stream sends Content-Length and closes if it ends short`() {
         for (count, closes) in [(5, false), (3, true)] {
             let (text, played) = Self.response { played in
                 played.connection.beginStream(Response(status: 206), length: 5, at: played.context)
@@ -154,7 +154,7 @@ import Testing
         }
     }
 
-    @Test func `a stream for HEAD has a head only`() {
+    @Test func `a streamed response to HEAD has headers only`() {
         let (text, played) = Self.response(Self.request("HEAD")) { played in
             played.connection.beginStream(Response(status: 200), at: played.context)
             #expect(played.connection.writeStream(Array("abc".utf8), at: played.context) == true)
@@ -163,7 +163,7 @@ import Testing
         #expect(text == Self.start + "Transfer-Encoding: chunked\r\n\r\n" && !played.connection.wantsShutdown)
     }
 
-    @Test func `a stream refuses what a slow reader cannot take, but not its last words`() {
+    @Test func `a full stream rejects writes but still accepts its final chunk`() {
         let (text, _) = Self.response { played in
             played.connection.beginStream(Response(status: 200), at: played.context)
             let piece = [UInt8](repeating: 120, count: 64 * 1024)
@@ -175,7 +175,7 @@ import Testing
         #expect(text.hasSuffix("{\"error\":{}}\n\r\n0\r\n\r\n"))
     }
 
-    @Test func `a piece larger than the buffer is taken when nothing waits`() {
+    @Test func `a write larger than the buffer is accepted when the buffer is empty`() {
         var played = TestConnection()
         played.receive(LifecycleTests.get)
         _ = played.connection.nextRequest()
@@ -186,7 +186,7 @@ import Testing
         #expect(played.connection.writeStream([1], at: played.context) == false)
     }
 
-    @Test func `a stream that flows never holds more than its buffer`() {
+    @Test func `a stream's pending output stays within the buffer limit`() {
         var played = TestConnection()
         played.receive(LifecycleTests.get)
         _ = played.connection.nextRequest()

@@ -47,11 +47,13 @@ import Testing
             (.options, "*", "204 GET, HEAD, PUT, POST, DELETE, OPTIONS"), (.get, "*", "404"),
             (.get, "/leader/other/x", "rest other/x"), (.get, "/kv/%zz", "400"), (.get, "/kv/%", "400"),
         ] as [(HTTP.Method, String, String)])
-    func `a path leads to one route and to no other`(method: HTTP.Method, path: String, expected: String) {
+    func `each method and path resolves to the expected route only`(
+        method: HTTP.Method, path: String, expected: String
+    ) {
         #expect(Self.lead(method, path) == expected, "\(method) \(path)")
     }
 
-    @Test func `a table with a fault is refused when it is made`() async {
+    @Test func `a duplicate route or misplaced wildcard traps when the router is built`() async {
         await #expect(processExitsWith: .failure) {
             _ = Router<Int>([Route(.get, "/a", 1), Route(.get, "/a", 2)])
         }
@@ -66,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `parameters keep their order and their repetitions`() throws {
+    @Test func `query parameters keep their order and duplicates`() throws {
         #expect(Self.pairs("") == [])
         #expect(Self.pairs("x=1&x=2&meta&y=") == ["x=1", "x=2", "meta", "y="])
         #expect(Self.pairs("a=b=c&d=%26%3D%2B+%C3%A9") == ["a=b=c", "d=&=+ \u{e9}"])
@@ -84,11 +86,11 @@ import Testing
             ("a&", .emptyName(parameter: 1)),
             ("&", .emptyName(parameter: 0)), ("%ff=1", .nameNotText(parameter: 0)),
         ] as [(String, QueryError)])
-    func `a malformed query is refused`(text: String, error: QueryError) {
+    func `a malformed query is rejected`(text: String, error: QueryError) {
         #expect(throws: error) { try Query(parsing: Array(text.utf8)) }
     }
 
-    @Test func `values are bytes, text or strict whole numbers`() throws {
+    @Test func `query values are read as bytes, text or strict unsigned integers`() throws {
         let query = try Query(parsing: Array("k=%ff%00&n=18446744073709551615&big=18446744073709551616".utf8))
         #expect(query["k"]?.value == [255, 0] && query["k"]?.text == nil)
         #expect(query["n"]?.unsigned == .max && query["big"]?.unsigned == nil)
@@ -98,7 +100,7 @@ import Testing
         #expect(try Query(parsing: Array("limit=007".utf8))["limit"]?.unsigned == 7)
     }
 
-    @Test func `percent-encoding is undone once and done again`() {
+    @Test func `percent-encoding round-trips and is decoded only once`() {
         var output: [UInt8] = []
         PercentEncoding.encode(Array("a/b ~\u{e9}%".utf8), into: &output)
         #expect(String(decoding: output, as: UTF8.self) == "a%2Fb%20~%C3%A9%25")

@@ -60,7 +60,7 @@ import Testing
         return segments
     }
 
-    @Test(arguments: 0..<8) func `segmentation never changes what happens`(seed: Int) {
+    @Test(arguments: 0..<8) func `splitting the input at any points does not change the result`(seed: Int) {
         var random = SeededRandom(seed: UInt64(seed))
         var tight = Limits()
         (tight.requestLine, tight.fieldLine, tight.head, tight.fieldCount) = (60, 50, 110, 4)

@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test(.enabled(if: !files.isEmpty, "the corpus is not beside the repository"))
-    func `every file of the public suite has its verdict`() throws {
+    func `every file of the public JSON corpus is accepted or rejected as expected`() throws {
         #expect(Self.files.count == 318)
         for file in Self.files {
             let error = try Self.verdict(file)
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test(.enabled(if: !files.isEmpty, "the corpus is not beside the repository"))
-    func `whatever is accepted survives being written and read again`() throws {
+    func `every accepted corpus file round-trips through serialization`() throws {
         for file in Self.files {
             let text = [UInt8](try Data(contentsOf: Self.directory.appendingPathComponent(file)))
             guard let value = try? JSONValue(parsing: text) else { continue }
@@ -68,7 +68,7 @@ import Testing
     }
 
     @Test(.enabled(if: !files.isEmpty, "the corpus is not beside the repository"))
-    func `no beginning and no damage of a file stops the process`() throws {
+    func `truncated or corrupted corpus files never crash the parser`() throws {
         for file in Self.files {
             let text = [UInt8](try Data(contentsOf: Self.directory.appendingPathComponent(file)))
             guard text.count < 300 else { continue }

@@ -9,7 +9,7 @@ import Testing
         } catch { return error }
     }
 
-    @Test func `members are read one by one and unknown ones are the caller's to see`() throws {
+    @Test func `object members are read one by one, and the caller can skip unknown ones`() throws {
         var reader = try JSONReader(
             Array(#" {"to" : "n2", "max":18446744073709551615,"x":[1,{"y":null}], "on":true} "#.utf8))
         var seen: [String] = []
@@ -27,7 +27,7 @@ import Testing
         #expect(seen == ["to", "max", "x", "on"])
     }
 
-    @Test func `a value can be had as it was sent`() throws {
+    @Test func `raw returns a value's original bytes`() throws {
         var reader = try JSONReader(Array(#"{"a" :  {"x" : [1.50, null]}  , "b":"\u0041"}"#.utf8))
         try reader.beginObject()
         var values: [[UInt8]] = []
@@ -59,7 +59,7 @@ import Testing
             ("1e400", .numberOutOfRange, 0), ("-1e400", .numberOutOfRange, 0),
             ("18446744073709551616", .numberOutOfRange, 0), ("-9223372036854775809", .numberOutOfRange, 0),
         ] as [(String, JSONError.Reason, Int)])
-    func `a faulty text is refused with the reason and the place`(
+    func `malformed JSON is rejected with a reason and an offset`(
         text: String, reason: JSONError.Reason, offset: Int
     ) {
         #expect(Self.error(text) == JSONError(reason, at: offset), "\(text)")
@@ -71,16 +71,16 @@ import Testing
             [0x22, 0xe2, 0x82, 0x22],
             [0x22, 0xf4, 0x90, 0x80, 0x80, 0x22], [0x22, 0xf0, 0x80, 0x80, 0xaf, 0x22], [0x22, 0x80, 0x22],
         ] as [[UInt8]])
-    func `bytes that are not UTF-8 are refused`(text: [UInt8]) {
+    func `invalid UTF-8 is rejected`(text: [UInt8]) {
         #expect(throws: JSONError(.invalidUTF8, at: 1)) { try JSONValue(parsing: text) }
     }
 
-    @Test func `UTF-16 is refused`() {
+    @Test func `UTF-16 is rejected`() {
         #expect(throws: JSONError.self) { try JSONValue(parsing: [0xff, 0xfe, 0x31, 0]) }
         #expect(throws: JSONError.self) { try JSONValue(parsing: [0, 0x31]) }
     }
 
-    @Test func `whole numbers are exact or refused`() throws {
+    @Test func `integers are parsed exactly or rejected`() throws {
         func int(_ text: String) throws -> Int64 {
             var reader = try JSONReader(Array(text.utf8))
             return try reader.int64()
@@ -107,7 +107,7 @@ import Testing
         #expect(throws: JSONError(.expectedNumber, at: 0)) { try int("\"1\"") }
     }
 
-    @Test func `a byte order mark is passed over, and UTF-16 is named`() throws {
+    @Test func `a UTF-8 byte order mark is skipped, and UTF-16 gets a specific error`() throws {
         var reader = try JSONReader(Array("\u{feff} 1".utf8))
         #expect(try reader.int64() == 1)
         try reader.finish()
@@ -116,7 +116,7 @@ import Testing
         }
     }
 
-    @Test func `the wrong type is refused with what was expected`() throws {
+    @Test func `a type mismatch is rejected with the expected type`() throws {
         func reader(_ text: String) throws -> JSONReader { try JSONReader(Array(text.utf8)) }
         var first = try reader(" 1")
         #expect(throws: JSONError(.expectedObject, at: 1)) { try first.beginObject() }
@@ -131,7 +131,7 @@ import Testing
         try second.finish()
     }
 
-    @Test func `sixty-four levels are read and one more is refused without recursion`() throws {
+    @Test func `64 nesting levels are accepted, and deeper input is rejected without recursion`() throws {
         func nested(_ depth: Int) -> String {
             String(repeating: "[", count: depth) + String(repeating: "]", count: depth)
         }
@@ -144,7 +144,7 @@ import Testing
         #expect(throws: JSONError(.tooDeep, at: 64 * 5)) { try reader.skip() }
     }
 
-    @Test func `repeated names are found in large objects and in nested ones that are skipped`() throws {
+    @Test func `duplicate names are detected in large objects and in skipped nested objects`() throws {
         let names = (0..<2000).map { "\"k\($0)\":0" }
         #expect(Self.error("{\(names.joined(separator: ","))}") == nil)
         #expect(Self.error("{\((names + ["\"k7\":1"]).joined(separator: ","))}")?.reason == .duplicateName)
@@ -155,18 +155,18 @@ import Testing
         #expect(throws: JSONError(.duplicateName, at: 12)) { try reader.skip() }
     }
 
-    @Test func `names that differ only in normalisation are two names`() {
+    @Test func `names that differ only in Unicode normalisation are distinct`() {
         #expect(Self.error("{\"\u{e9}\":1,\"e\u{301}\":2}") == nil)
     }
 
-    @Test func `an empty name and a very long one are names`() throws {
+    @Test func `empty and very long member names are accepted`() throws {
         let long = String(repeating: "k", count: 65_536)
         let value = try JSONValue(parsing: "{\"\":1,\"\(long)\":2}")
         #expect(value[""]?.integer == 1)
         #expect(value[long]?.integer == 2)
     }
 
-    @Test func `escapes become what they stand for`() throws {
+    @Test func `escape sequences are decoded`() throws {
         let text = #""\"\\\/\b\f\n\r\t\u0000\u00e9\u20ac\ud83d\ude00""#
         let expected = "\"\\/\u{8}\u{c}\n\r\t\0\u{e9}\u{20ac}\u{1f600}"
         #expect(try JSONValue(parsing: text).string == expected)
@@ -174,7 +174,7 @@ import Testing
         #expect(try reader.bytes() == Array(expected.utf8))
     }
 
-    @Test func `base 64 is decoded or refused`() throws {
+    @Test func `valid base64 is decoded and malformed base64 is rejected`() throws {
         var reader = try JSONReader(Array(#"["AP8=","\u0041P8=","AP8","A"]"#.utf8))
         try reader.beginArray()
         for _ in 0..<2 {
@@ -185,12 +185,12 @@ import Testing
         #expect(throws: JSONError(.malformedBase64, at: 20)) { try reader.base64() }
     }
 
-    @Test func `offsets of a slice count from its beginning`() {
+    @Test func `error offsets are relative to the start of the slice`() {
         let text = Array("{}\n[1,]".utf8)
         #expect(throws: JSONError(.expectedValue, at: 3)) { try JSONValue(parsing: text[3...]) }
     }
 
-    @Test func `strings are checked alike at every offset within a word`() throws {
+    @Test func `strings are validated identically at every offset within a machine word`() throws {
         for lead in 0..<17 {
             for tail in 0..<17 {
                 let text =

@@ -8,7 +8,7 @@ import Testing
         return String(decoding: writer.take(), as: UTF8.self)
     }
 
-    @Test func `members and elements are separated by themselves`() {
+    @Test func `the writer inserts separators between members and between elements`() {
         let text = Self.text { writer in
             writer.beginObject()
             writer.field("key", "config/db")
@@ -33,7 +33,7 @@ import Testing
                 + #"false,null,{}],"on":true}"# + "\n")
     }
 
-    @Test func `pretty text is indented by two spaces`() {
+    @Test func `pretty output is indented by two spaces`() {
         let text = Self.text(pretty: true) { writer in
             writer.beginObject()
             writer.name("a")
@@ -49,7 +49,7 @@ import Testing
         #expect(text == "{\n  \"a\": [\n    1,\n    2\n  ],\n  \"b\": {}\n}")
     }
 
-    @Test func `what must be escaped is escaped and the rest is left`() {
+    @Test func `only quotes, backslashes and control characters are escaped`() {
         let text = Self.text { $0.string("\"\\/\u{8}\u{c}\n\r\t\0\u{1f}\u{7f}\u{e9}\u{20ac}\u{1f600}<&>") }
         #expect(text == "\"\\\"\\\\/\\b\\f\\n\\r\\t\\u0000\\u001f\u{7f}\u{e9}\u{20ac}\u{1f600}<&>\"")
     }
@@ -60,7 +60,8 @@ import Testing
             ([0], #"{"value":"\u0000"}"#), ([255, 254], #"{"value_b64":"//4="}"#),
             ([0x61, 0xc3], #"{"value_b64":"YcM="}"#), ([0xed, 0xa0, 0x80], #"{"value_b64":"7aCA"}"#),
         ] as [([UInt8], String)])
-    func `bytes are text if they can be and base 64 if not`(bytes: [UInt8], expected: String) {
+    func `bytes are written as a string if valid UTF-8, otherwise as base64`(bytes: [UInt8], expected: String)
+    {
         let text = Self.text { writer in
             writer.beginObject()
             writer.bytesField("value", bytes)
@@ -69,7 +70,7 @@ import Testing
         #expect(text == expected)
     }
 
-    @Test func `doubles are written in a form that reads back exactly`() throws {
+    @Test func `finite doubles round-trip exactly, and NaN and infinity are written as null`() throws {
         for number in [
             0, -0.0, 0.1, 1e16, 1e-7, .leastNonzeroMagnitude, .greatestFiniteMagnitude, 1 / 3, -12345.678,
         ] as [Double] {
@@ -81,7 +82,7 @@ import Testing
         #expect(Self.text { $0.number(Double.infinity) } == "null")
     }
 
-    @Test func `a writer goes on after what is there`() {
+    @Test func `a writer appends to an existing buffer`() {
         var writer = JSONWriter(continuing: Array("data: ".utf8))
         writer.beginArray()
         writer.raw(Array("{\"a\":1}".utf8))
@@ -91,7 +92,7 @@ import Testing
         #expect(writer.bytes.isEmpty)
     }
 
-    @Test func `values are compared and looked into`() throws {
+    @Test func `JSONValue supports equality, subscripts and typed accessors`() throws {
         let value = try JSONValue(parsing: #"{"a":[1,-2,1.5,"t",true,null,18446744073709551615]}"#)
         let elements = try #require(value["a"]?.elements)
         #expect(elements.map(\.integer) == [1, -2, nil, nil, nil, nil, nil])

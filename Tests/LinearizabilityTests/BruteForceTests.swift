@@ -32,7 +32,7 @@ import Testing
         return history(options, seed).withoutRevisions
     }
 
-    @Test func `the pair says what brute force says`() {
+    @Test func `the two checkers' combined verdict agrees with brute force`() {
         let count = Self.trials ?? 250
         var stats = Stats()
         for seed in 0..<count {
@@ -77,7 +77,7 @@ import Testing
         #expect(bad > count / 10 && bad < count * 9 / 10)
     }
 
-    @Test func `the search of all keys together agrees with brute force`() {
+    @Test func `the whole-history search agrees with brute force`() {
         let count = Self.trials ?? 150
         var bad: UInt64 = 0
         for seed in 0..<count {
@@ -94,7 +94,7 @@ import Testing
         #expect(bad > count / 10 && bad < count * 9 / 10)
     }
 
-    @Test func `the search never convicts when revisions can be renamed`() {
+    @Test func `the search reports no violation if renumbering revisions makes the history valid`() {
         let count = Self.trials ?? 150
         var convicted: UInt64 = 0
         for seed in 0..<count {

@@ -8,7 +8,7 @@ import Testing
         #expect(checkHistory(History([])).verdict == .linearizable)
     }
 
-    @Test func `a read may see a write that overlaps it, or not`() {
+    @Test func `a read may or may not see a concurrent write`() {
         for value in ["1", nil] {
             var script = Script()
             script.put(0, 0...10, "a", "1", 2)
@@ -17,7 +17,7 @@ import Testing
         }
     }
 
-    @Test func `a read may not miss a write that was done before`() throws {
+    @Test func `a read may not miss a write that completed before it began`() throws {
         var script = Script()
         script.put(0, 0...10, "a", "1", 2)
         let read = script.get(1, 11...12, "a", nil, at: 1)
@@ -29,7 +29,7 @@ import Testing
         #expect(example.alternatives == ["\"1\""])
     }
 
-    @Test func `two readers may not see two writes in two orders`() {
+    @Test func `two readers may not see two writes in different orders`() {
         var script = Script()
         script.put(0, 0...100, "a", "1")
         script.put(1, 0...100, "a", "2")
@@ -40,14 +40,14 @@ import Testing
         #expect(checkLinearizability(script.history).isViolation)
     }
 
-    @Test func `equal times say nothing of the order`() {
+    @Test func `operations with equal timestamps are treated as concurrent`() {
         var script = Script()
         script.put(0, 0...10, "a", "1", 2)
         script.get(1, 10...20, "a", nil, at: 1)
         #expect(checkHistory(script.history).verdict == .linearizable)
     }
 
-    @Test func `a write of unknown outcome may take effect at any later time, but once`() {
+    @Test func `a write of unknown outcome may take effect at any later time, but only once`() {
         var script = Script()
         script.add(0, 0...10, .put(bytes("a"), value: bytes("late")), .unknown("timeout"))
         script.get(1, 20...30, "a", nil, at: 1)
@@ -68,7 +68,7 @@ import Testing
         #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
     }
 
-    @Test func `a write that was labelled as not applied and shows up is the one to blame`() throws {
+    @Test func `a write reported as failed but later observed is named as the culprit`() throws {
         var script = Script()
         let liar = script.add(0, 0...10, .put(bytes("a"), value: bytes("x")), .failed("no_leader"))
         script.put(1, 20...30, "a", "1", 2)
@@ -80,7 +80,7 @@ import Testing
         }
     }
 
-    @Test func `a hidden write is noticed by the versions alone`() {
+    @Test func `an unrecorded write is detected from key versions alone`() {
         var script = Script()
         script.put(0, 0...10, "a", "1", 2, version: 1)
         script.put(0, 20...30, "a", "2", 5, version: 3)
@@ -90,7 +90,7 @@ import Testing
         #expect(checkHistory(script.history).verdict == .linearizable)
     }
 
-    @Test func `there must be a free revision for a hidden write`() {
+    @Test func `an unobserved write needs an unused revision`() {
         var script = Script()
         script.put(0, 0...10, "a", "1", 2, version: 1)
         script.put(0, 20...30, "a", "2", 3, version: 3)
@@ -100,14 +100,14 @@ import Testing
         #expect(verdicts.search == .linearizable && verdicts.agreement == .revisionsAlone)
     }
 
-    @Test func `two writes of one revision are a violation`() {
+    @Test func `two writes with the same revision are a violation`() {
         var script = Script()
         script.put(0, 0...10, "a", "1", 2)
         script.put(1, 0...10, "b", "2", 2)
         #expect(checkRevisions(script.history).counterexample?.kind == .duplicateRevision)
     }
 
-    @Test func `a revision is told of one key, or of those that were written together`() {
+    @Test func `keys share a revision only if they were written in one batch`() {
         for isTogether in [false, true] {
             var script = Script()
             if isTogether {
@@ -127,7 +127,7 @@ import Testing
         }
     }
 
-    @Test func `half of a batch is noticed by the replay, and by a search of the whole`() {
+    @Test func `a partly visible batch is detected by the replay and the whole-history search`() {
         var script = Script()
         script.add(
             0, 0...10,
@@ -143,7 +143,7 @@ import Testing
         #expect(checkLinearizability(script.history, scope: .whole).isViolation)
     }
 
-    @Test func `a stale read may be old, but not made up`() {
+    @Test func `a stale read may return an old value, but not one that was never written`() {
         for (value, revision, isGood) in [("1", 2, true), ("2", 3, true), ("2", 2, false), ("3", 3, false)] {
             var script = Script()
             script.put(0, 0...10, "a", "1", 2)
@@ -163,7 +163,7 @@ import Testing
         #expect(checkRevisions(script.history).counterexample?.kind == .order)
     }
 
-    @Test func `if nobody else writes, each revision is somebody's`() {
+    @Test func `in an exclusive history, every revision must belong to a recorded write`() {
         var script = Script()
         script.isExclusive = true
         script.put(0, 0...10, "a", "1", 2)
@@ -174,7 +174,7 @@ import Testing
         #expect(checkRevisions(script.history) == .linearizable)
     }
 
-    @Test func `counters add up`() {
+    @Test func `increment results must add up`() {
         var script = Script()
         for step in 0..<5 as Range<Int64> {
             let time = step * 20
@@ -188,7 +188,7 @@ import Testing
         #expect(verdicts.revisions.isViolation && verdicts.search.isViolation)
     }
 
-    @Test func `an answer of the wrong form is a violation`() {
+    @Test func `a response that does not fit its operation is a violation`() {
         let responses: [(HistoryOperation.Action, HistoryOperation.Response)] = [
             (.get(bytes("a")), .deleted(1)),
             (.delete(bytes("a")), .deleted(2)),
@@ -210,7 +210,7 @@ import Testing
         }
     }
 
-    @Test func `too small a budget leaves it undecided`() {
+    @Test func `the search is undecided when its budget is too small`() {
         var script = Script()
         for client in 0..<8 { script.put(client, 0...100, "a", "\(client)") }
         script.get(9, 200...210, "a", "nobody's")
@@ -221,7 +221,7 @@ import Testing
         }
     }
 
-    @Test func `the recorder keeps the order in which it was told`() {
+    @Test func `the recorder preserves call order when timestamps are equal`() {
         var recorder = HistoryRecorder(isExclusive: true)
         let put = recorder.invoke(.put(bytes("a"), value: bytes("1")), client: 0, at: 5)
         recorder.finish(put, .ok(.written(revision: Revision(2))), at: 5)

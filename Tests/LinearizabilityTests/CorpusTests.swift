@@ -4,7 +4,7 @@ import Testing
 /// Histories that Jepsen recorded from etcd, with Porcupine's verdicts.
 @Suite struct CorpusTests {
     @Test(.enabled(if: !JepsenLog.verdicts.isEmpty, "the corpus is not beside the repository"))
-    func `every history of the corpus has its verdict`() throws {
+    func `every history in the Jepsen corpus gets its expected verdict`() throws {
         #expect(JepsenLog.verdicts.count == 52)
         let start = ContinuousClock.now
         for (file, isLinearizable) in JepsenLog.verdicts {
@@ -19,7 +19,7 @@ import Testing
     }
 
     @Test(.enabled(if: !JepsenLog.verdicts.isEmpty, "the corpus is not beside the repository"))
-    func `the evidence is short and wrong by itself`() throws {
+    func `each counterexample is short and is itself a violation`() throws {
         for (file, isLinearizable) in JepsenLog.verdicts where !isLinearizable {
             let example = try #require(checkLinearizability(try JepsenLog.history(file)).counterexample)
             #expect(example.operations.count <= 20, "\(file)")
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(.enabled(if: !JepsenLog.verdicts.isEmpty, "the corpus is not beside the repository"))
-    func `without revisions the replay says that it cannot tell`() throws {
+    func `the replay is undecided on a history without revisions`() throws {
         guard case .undecided(.noRevisions) = checkRevisions(try JepsenLog.history("etcd_002.log")) else {
             Issue.record("decided")
             return

@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: [Damage.dropped, .stale, .swapped, .lostCondition])
-    func `no operation of the evidence can be left out`(damage: Damage) throws {
+    func `no operation can be removed from a minimal counterexample`(damage: Damage) throws {
         var count = 0
         for seed in 0..<40 as Range<UInt64> where count < 3 {
             var random = SeededRandom(seed: seed)
@@ -37,7 +37,7 @@ import Testing
         #expect(count == 3)
     }
 
-    @Test func `the work on the evidence has a limit, which the evidence tells`() throws {
+    @Test func `shrinking has a budget, and the counterexample reports when it ran out`() throws {
         var random = SeededRandom(seed: 5)
         let history = try #require(Damage.stale.apply(Self.history(5, operations: 150), &random))
         let whole = try #require(checkLinearizability(history, shortening: 0).counterexample)
@@ -51,7 +51,7 @@ import Testing
         #expect(checkLinearizability(History(part.operations), shortening: 0).isViolation)
     }
 
-    @Test func `evidence of the replay of all keys is short, too`() throws {
+    @Test func `a multi-key counterexample from the replay is also minimal`() throws {
         let noise = (1...6).map { "put c=\($0) r\(3 * $0 + 10)" }.joined(separator: "; ")
         let line =
             "_ put a=1 r2; _ put b=1 r3; put b=2 if:absent refused; put a=2 if:exists refused; " + noise

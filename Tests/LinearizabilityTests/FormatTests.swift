@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite struct FormatTests {
-    @Test func `what was written is read again`() throws {
+    @Test func `a history round-trips through its file format`() throws {
         for seed in 0..<20 as Range<UInt64> {
             var options = Generator.Options()
             options.isExclusive = seed % 2 == 0
@@ -13,7 +13,7 @@ import Testing
         }
     }
 
-    @Test func `every kind of operation and answer has its form`() throws {
+    @Test func `every kind of operation and response has an encoding`() throws {
         var script = Script()
         let key: [UInt8] = [0xff, 0]
         let all: [(HistoryOperation.Action, HistoryOperation.Outcome)] = [
@@ -47,7 +47,7 @@ import Testing
         #expect(try History(parsing: script.history.encode()) == script.history)
     }
 
-    @Test func `an unknown outcome needs no return`() throws {
+    @Test func `an operation of unknown outcome needs no return time`() throws {
         let text = """
             {"parley_history":1}
             {"id":3,"client":1,"invoked":-5,"op":"delete","key":"a","outcome":"unknown"}
@@ -98,7 +98,9 @@ import Testing
         ("H\nO{\"absent\":true}}\nY", 3, "client 1 had not returned from its last operation"),
         ("H\nO{\"absent\":true}}\nZ", 3, "the operation was invoked before the one on the previous line"),
     ])
-    func `a file that is wrong is refused with line and reason`(text: String, line: Int, reason: String) {
+    func `an invalid history file is rejected with a line number and reason`(
+        text: String, line: Int, reason: String
+    ) {
         let parts = [
             "H": #"{"parley_history":1}"#,
             "G": #"{"id":1,"client":1,"invoked":5,"op":"get","key":"a","returned":9}"#,
@@ -121,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `no damage of a file stops the process`() throws {
+    @Test func `a corrupt history file never crashes the parser`() throws {
         let text = Generator.history(Generator.Options(), seed: 1).encode()
         var random = SeededRandom(seed: 1)
         for _ in 0..<500 {

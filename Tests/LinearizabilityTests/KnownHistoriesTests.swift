@@ -4,7 +4,7 @@ import Testing
 /// Histories that are valid or invalid by construction.
 @Suite struct KnownHistoriesTests {
     @Test(arguments: smallHistories)
-    func `a small history has the verdict that it was made for`(known: KnownHistory) {
+    func `each small known history gets its expected verdict`(known: KnownHistory) {
         let history = known.history
         #expect(BruteForce.isLinearizable(history, .revisions) == known.isGood)
         expect(history, known.isGood, known.testDescription)
@@ -17,7 +17,7 @@ import Testing
     }
 
     @Test(arguments: families.map(\.name))
-    func `a family of histories has the verdicts that it was made for`(name: String) throws {
+    func `each family of known histories gets its expected verdicts`(name: String) throws {
         let family = try #require(families.first { $0.name == name })
         for size in 1...8 {
             for isGood in [true, false] {
@@ -27,7 +27,7 @@ import Testing
         }
     }
 
-    @Test func `there are enough of them, good and bad`() {
+    @Test func `there are at least 150 valid and 150 invalid known histories`() {
         let good = smallHistories.count(where: \.isGood) + families.count * 8
         let bad = smallHistories.count { !$0.isGood } + families.count * 8
         #expect(good >= 150 && bad >= 150 && good + bad >= 320)

@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite struct TimelineTests {
-    @Test func `the evidence is a timeline that a person can read`() throws {
+    @Test func `a counterexample is rendered as a readable timeline`() throws {
         var recorder = HistoryRecorder(isExclusive: false)
         func step(
             _ client: Int, _ from: Int64, _ to: Int64, _ action: HistoryOperation.Action,
@@ -35,7 +35,7 @@ import Testing
                 """)
     }
 
-    @Test func `evidence for a false label names the write that was not to happen`() throws {
+    @Test func `a counterexample names the write that was wrongly reported as not applied`() throws {
         let line = "put a=1 r2; put a=9 no; put a=2 lost; get a=9 r3 @3; get b=- @3"
         let example = try #require(checkRevisions(HistoryLine.history(line)).counterexample)
         #expect(
@@ -54,7 +54,7 @@ import Testing
                 """)
     }
 
-    @Test func `evidence that is not the shortest says so`() throws {
+    @Test func `a counterexample that is not minimal says so`() throws {
         let line = "put a=1 r2; put a=2 r3; get a=9 @3"
         let example = try #require(
             checkRevisions(HistoryLine.history(line), shortening: 0).counterexample)

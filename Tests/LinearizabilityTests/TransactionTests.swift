@@ -20,7 +20,7 @@ import Testing
         return options
     }
 
-    @Test func `the pair says of transactions what brute force says`() {
+    @Test func `the combined verdict on transaction histories agrees with brute force`() {
         let count = Self.trials ?? 300
         var bad: UInt64 = 0
         for seed in 0..<count {
@@ -48,7 +48,7 @@ import Testing
         #expect(bad > count / 10 && bad < count * 9 / 10)
     }
 
-    @Test func `longer histories of a true store with transactions are good, and have a form`() throws {
+    @Test func `longer generated transaction histories show no violation and round-trip as files`() throws {
         for seed in 0..<(Self.trials.map { $0 / 20 } ?? 20) {
             var options = Self.options(seed)
             options.operations = 60
@@ -99,7 +99,7 @@ import Testing
         return isGood
     }
 
-    @Test func `the branch is that of the conditions`() {
+    @Test func `a transaction must take the branch that its conditions select`() {
         #expect(Self.isGood(Self.swap, Self.done([Self.written(3, 2), Self.written(3, 1)], 3)))
         let old = HistoryOperation.ObservedValue(value: bytes("1"))
         #expect(!Self.isGood(Self.swap, Self.done([.found(old)], held: false)))
@@ -114,7 +114,7 @@ import Testing
         #expect(!Self.isGood(Self.swap, .ok(.rejected(.conditions([failed])))))
     }
 
-    @Test func `one transaction has one revision, and is done as a whole`() {
+    @Test func `a transaction has one revision and is applied atomically`() {
         #expect(!Self.isGood(Self.swap, Self.done([Self.written(3), Self.written(4)])))
         let outcome = Self.done([Self.written(3, 2), Self.written(3, 1)], 3)
         #expect(Self.isGood(Self.swap, outcome) { $0.get(0, 30...35, "b", "2", 3, at: 3) })
@@ -123,7 +123,7 @@ import Testing
         #expect(!Self.isGood(Self.swap, outcome) { $0.get(0, 30...35, "a", "1", 2, at: 3) })
     }
 
-    @Test func `of unknown outcome it is done as a whole, or not at all`() {
+    @Test func `a transaction of unknown outcome is applied entirely or not at all`() {
         let lost = HistoryOperation.Outcome.unknown("")
         #expect(Self.isGood(Self.swap, lost) { $0.get(0, 30...35, "b", nil, at: 2) })
         #expect(
@@ -144,7 +144,7 @@ import Testing
             })
     }
 
-    @Test func `a failed condition alone may tell when a key was made`() {
+    @Test func `a failed condition can be the only evidence of a key's create revision`() {
         let renewal = Transaction(
             conditions: [.number(bytes("a"), .createRevision, .equal, 0)], then: [.get(bytes("a"))],
             otherwise: [.delete(bytes("a"))])
@@ -175,7 +175,7 @@ import Testing
         #expect(!isGood(made: 4, changed: 6))
     }
 
-    @Test func `a nested condition is about the state before, a read about the steps before it`() {
+    @Test func `a nested condition sees the pre-transaction state, and a read sees earlier steps`() {
         let nested = Transaction(
             then: [
                 .put(bytes("a"), value: bytes("2")), .get(bytes("a")),
@@ -196,7 +196,7 @@ import Testing
         #expect(!Self.isGood(nested, outcome("2", 3, false)))
     }
 
-    @Test func `a dry one says what it would do, and does not do it`() {
+    @Test func `a dry-run transaction reports its results but changes nothing`() {
         let dry = Self.done([.written(version: 2), .written(version: 1)])
         #expect(Self.isGood(Self.swap, dry, dry: true) { $0.get(0, 30...35, "a", "1", 2, at: 2) })
         #expect(!Self.isGood(Self.swap, dry, dry: true) { $0.get(0, 30...35, "a", "2", 3, at: 3) })
@@ -204,7 +204,7 @@ import Testing
         #expect(!Self.isGood(Self.swap, Self.done([Self.written(3), .written()]), dry: true))
     }
 
-    @Test func `counts, numbers and increments are those of the state`() {
+    @Test func `count and number conditions and increments are checked against the state`() {
         var counts = Transaction(
             conditions: [
                 .count(.prefix([]), .atLeast, 1), .number(bytes("a"), .version, .equal, 1),
@@ -238,14 +238,14 @@ import Testing
         }
     }
 
-    @Test func `an answer of the wrong form is a violation`() {
+    @Test func `a response that does not fit its transaction is a violation`() {
         #expect(!Self.isGood(Self.swap, Self.done([Self.written(3)], 3)))
         #expect(!Self.isGood(Self.swap, Self.done([.absent, .absent])))
         #expect(!Self.isGood(Self.swap, .ok(.deleted(0))))
         #expect(!Self.isGood(Self.swap, .ok(.rejected(.notFound))))
     }
 
-    @Test func `the evidence of a bad history is short and names the transaction`() {
+    @Test func `a counterexample is short and names the offending transaction`() {
         var script = Script()
         script.isExclusive = true
         for number in 0..<30 as Range<UInt64> {
@@ -279,7 +279,8 @@ import Testing
         (#""then":[{"op":"get","key":"a"}]"#, "there are 0 results for 1 steps"),
         (#""then":[],"else":[{"op":"get","key":"a","x":1}]"#, "unexpected member \"x\""),
     ])
-    func `a transaction that makes no sense ends the reading with a reason`(members: String, reason: String) {
+    func `an invalid transaction in a history file is rejected with a reason`(members: String, reason: String)
+    {
         let text = """
             {"parley_history":1}
             {"id":1,"client":1,"invoked":1,"op":"transaction",\(members),"returned":2,"outcome":"ok",\
@@ -292,7 +293,7 @@ import Testing
         }
     }
 
-    @Test func `transactions nested too deep end the reading`() throws {
+    @Test func `a history file with transactions nested too deeply is rejected`() throws {
         func text(_ depth: Int) -> String {
             let open = String(repeating: #"{"op":"transaction","then":["#, count: depth - 1)
             let close = String(repeating: "]}", count: depth - 1)

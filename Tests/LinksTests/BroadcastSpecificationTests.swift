@@ -72,7 +72,7 @@ import Testing
         recordTransitions(effects, nil, before: before)
     }
 
-    @Test mutating func `every stated step is taken, and none that is not stated`() {
+    @Test mutating func `the observed broadcast transitions are exactly those of the specification`() {
         let entry = CausalEntry(node: NodeID(3), process: 5, count: 2)
         for kind in BroadcastKind.allCases { broadcast(kind, at: .zero) }
         #expect(delivered.count == 3 && waiting.count == 1)

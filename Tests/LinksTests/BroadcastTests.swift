@@ -24,7 +24,7 @@ import Testing
     }
 
     @Test(arguments: 0..<30 as Range<UInt64>)
-    func `while all live, all deliver everything once`(seed: UInt64) throws {
+    func `without crashes, every node delivers every broadcast once`(seed: UInt64) throws {
         let world = try storm(seed, nodes: 3, BroadcastKind.allCases, crashes: 0)
         let all = world.causes.keys.sorted()
         #expect(all.count == 60)
@@ -37,7 +37,9 @@ import Testing
     }
 
     @Test(arguments: 0..<30 as Range<UInt64>)
-    func `what one delivered that lives, or any if uniform, all deliver that live`(seed: UInt64) throws {
+    func `all live nodes deliver a message that a live node (if uniform, any node) delivered`(seed: UInt64)
+        throws
+    {
         for kind in [BroadcastKind.reliable, .uniform, .causal] {
             let world = try storm(seed, nodes: 5, [kind], crashes: 2)
             let living = (0..<5).filter { world.net.isUp[$0] }
@@ -54,7 +56,7 @@ import Testing
     }
 
     @Test(arguments: 0..<30 as Range<UInt64>)
-    func `causes come before effects, all of them`(seed: UInt64) throws {
+    func `a causal broadcast is delivered after all of its causes`(seed: UInt64) throws {
         let world = try storm(seed, nodes: 4, [.causal], crashes: 0)
         for node in 0..<4 {
             var before: Set<BroadcastID> = []
@@ -66,7 +68,7 @@ import Testing
     }
 
     @Test(arguments: 0..<30 as Range<UInt64>)
-    func `over restarts no effect comes before a cause, and nothing waits for ever`(seed: UInt64) throws {
+    func `causal order holds across restarts, and no message waits forever`(seed: UInt64) throws {
         var options = BroadcastOptions()
         options.causalTimeout = .milliseconds(500)
         var world = BroadcastWorld(nodes: 4, options: options, seed: seed)
@@ -92,7 +94,7 @@ import Testing
         }
     }
 
-    @Test func `nobody delivers a uniform message before a majority has it`() throws {
+    @Test func `a uniform broadcast is not delivered before a majority has it`() throws {
         let peers = [2, 3, 4, 5].map { NodeID($0) }
         var node = Broadcast(localID: NodeID(1), process: 9, peers: peers)
         var effects: [Broadcast.Effect] = []
@@ -117,7 +119,7 @@ import Testing
         #expect(take(5) == 0)
     }
 
-    @Test func `memory is bounded, and what is refused or forgotten is counted`() throws {
+    @Test func `broadcast buffers are bounded, and rejected or evicted messages are counted`() throws {
         var options = BroadcastOptions()
         (options.maxPending, options.maxHeld, options.maxTrackedNumbers) = (4, 4, 8)
         let peers = [2, 3, 4, 5].map { NodeID($0) }
@@ -171,7 +173,7 @@ import Testing
         return effects.compactMap { if case .deliver(let message) = $0 { message.id } else { nil } }
     }
 
-    @Test func `who can wait no longer does not leave those behind that waited with it`() {
+    @Test func `a causal timeout delivers the waiting messages together, in dependency order`() {
         // The second node's message depends on one from the third node, which depends on a lost one.
         let lost = CausalEntry(node: NodeID(4), process: 5, count: 1)
         let first = CausalEntry(node: NodeID(3), process: 5, count: 1)
@@ -184,7 +186,7 @@ import Testing
         #expect(delivered(both + [(4, payload(.causal, 4, 1))]).map(\.origin).first == NodeID(4))
     }
 
-    @Test func `messages that wait for each other are none of a history: one of them is dropped`() {
+    @Test func `one of two causal messages that depend on each other is dropped`() {
         let (two, three) = (
             CausalEntry(node: NodeID(2), process: 5, count: 1),
             CausalEntry(node: NodeID(3), process: 5, count: 1)
@@ -195,7 +197,7 @@ import Testing
         #expect(delivered(circle).count == 1)
     }
 
-    @Test func `hostile messages change nothing, or nothing but themselves`() {
+    @Test func `truncated or corrupt broadcast messages do not disrupt the node`() {
         let entries = [UInt64.max >> 2, 1, 0].enumerated().map { index, count in
             CausalEntry(node: NodeID(UInt64(index + 1)), process: .max, count: count)
         }

@@ -4,7 +4,7 @@ import Testing
 @testable import Links
 
 @Suite struct SipHashTests {
-    @Test func `tags are those of the reference implementation`() {
+    @Test func `SipHash tags match the reference implementation's vectors`() {
         // vectors_sip128 of https://github.com/veorq/SipHash: the key is 00 to 0f, the message 00, 01, and so
         // on.
         let key = SharedKey(Array(0...15))
@@ -45,7 +45,7 @@ import Testing
         return writer.bytes.map { hexadecimal(UInt64($0), digits: 2) }.joined()
     }
 
-    @Test func `a key is 32 hexadecimal digits and nothing else`() {
+    @Test func `a shared key must be exactly 32 hexadecimal digits`() {
         #expect(SharedKey(hexadecimal: "000102030405060708090A0b0c0d0e0f") == SharedKey(Array(0...15)))
         for text in [
             "", "0", "000102030405060708090a0b0c0d0e0", "000102030405060708090a0b0c0d0e0f0",
@@ -76,7 +76,9 @@ import Testing
         }
     }
 
-    @Test(arguments: [nil, Self.key]) func `what is sent arrives`(key: SharedKey?) throws {
+    @Test(arguments: [nil, Self.key]) func `a datagram round-trips through seal and open`(key: SharedKey?)
+        throws
+    {
         for count in [0, 1, Datagram.maxContentBytes] {
             let content = [UInt8](repeating: 5, count: count)
             let bytes = seal(1, [2], key: key).seal(content, for: .clocks, to: NodeID(2))
@@ -86,7 +88,7 @@ import Testing
         }
     }
 
-    @Test func `what is not meant for this node, or not from one of us, is dropped by name`() {
+    @Test func `a misdirected, foreign or unauthenticated datagram is rejected with its reason`() {
         let bytes = seal(1, [2]).seal([1, 2, 3], for: .membership, to: NodeID(2))
         #expect(rejection(bytes, by: seal(2, [1], cluster: 8)) == .cluster)
         #expect(rejection(bytes, by: seal(3, [1, 2])) == .misdirected)
@@ -102,7 +104,7 @@ import Testing
         #expect(rejection(bytes + [UInt8](repeating: 0, count: 1_300), by: seal(2, [1])) == .malformed)
     }
 
-    @Test func `a service of the future is named`() {
+    @Test func `a datagram for an unknown service is rejected with that reason`() {
         var bytes = seal(1, [2]).seal([9], for: .clocks, to: NodeID(2)).dropLast(4) as ArraySlice<UInt8>
         bytes[12] = 200
         var writer = ByteWriter(continuing: Array(bytes))
@@ -110,7 +112,9 @@ import Testing
         #expect(rejection(writer.bytes, by: seal(2, [1])) == .service)
     }
 
-    @Test(arguments: [nil, Self.key]) func `whatever is changed on the way is found out`(key: SharedKey?) {
+    @Test(arguments: [nil, Self.key]) func `a bit-flipped, truncated or random datagram is rejected`(
+        key: SharedKey?
+    ) {
         let receiver = seal(2, [1], key: key)
         let bytes = seal(1, [2], key: key).seal(Array(0..<100), for: .clocks, to: NodeID(2))
         for index in bytes.indices {

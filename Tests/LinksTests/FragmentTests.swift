@@ -3,13 +3,13 @@ import Testing
 
 @testable import Links
 
-@Suite struct `Long messages` {
+@Suite struct `Message fragmentation` {
     private func bytes(_ count: Int) -> [UInt8] { (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31) } }
 
     @Test(arguments: [
         0, 1, Fragment.partBytes - 1, Fragment.partBytes, Fragment.partBytes + 1, 64 << 10,
         Fragment.maxMessageBytes,
-    ]) func `come together from parts in any order, and some of them twice`(_ count: Int) {
+    ]) func `a message is reassembled from reordered and duplicated fragments`(_ count: Int) {
         let sent = bytes(count)
         var random = SeededRandom(seed: UInt64(count))
         var parts = Fragment.parts(of: sent, number: 7)
@@ -27,11 +27,11 @@ import Testing
         #expect(got == [sent])
     }
 
-    @Test func `that are too long are not cut`() {
+    @Test func `a message over the size limit is not fragmented`() {
         #expect(Fragment.parts(of: bytes(Fragment.maxMessageBytes + 1), number: 1).isEmpty)
     }
 
-    @Test func `of several senders' turns don't mix, and what lacks a part gives way`() {
+    @Test func `interleaved messages do not mix, and the oldest incomplete one is evicted`() {
         var reassembler = Reassembler()
         let all = (0..<UInt64(Reassembler.maxIncomplete + 1)).map {
             Fragment.parts(of: bytes(1_500), number: $0)
@@ -43,7 +43,7 @@ import Testing
         #expect(reassembler.receive(all[Reassembler.maxIncomplete][1][...]) == bytes(1_500))
     }
 
-    @Test func `that no sender makes are counted and change nothing`() {
+    @Test func `malformed fragments are counted and ignored`() {
         var reassembler = Reassembler()
         let parts = Fragment.parts(of: bytes(2_500), number: 3)
         for count in 0..<12 { #expect(reassembler.receive(parts[0].prefix(count)) == nil) }

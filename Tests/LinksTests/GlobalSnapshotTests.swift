@@ -26,7 +26,7 @@ import Testing
     }
 
     @Test(arguments: 0..<6 as Range<UInt64>)
-    func `show all the money, in accounts or on its way, while it moves over bad links`(seed: UInt64) {
+    func `a snapshot accounts for all money, held or in flight, over lossy links`(seed: UInt64) {
         let world = market(seed)
         #expect(world.complete.count > 3)
         var onTheWay = 0
@@ -39,13 +39,13 @@ import Testing
         #expect(world.nodes.allSatisfy { $0.isIdle && $0.malformed == 0 })
     }
 
-    @Test func `show what goes through a log, too, and wait until all know as much of it as who recorded`() {
+    @Test func `a snapshot includes transfers in flight through the log`() {
         let world = market(7)
         let letters = world.complete.flatMap { world.loggedTransfersInFlight(in: $0) }
         #expect(letters.count > 50, "there is little to find")
     }
 
-    @Test func `would be wrong by markers alone, since links keep no order`() {
+    @Test func `markers without message tags give inconsistent snapshots over unordered links`() {
         let flaws = (0..<10 as Range<UInt64>).flatMap { seed in
             let world = market(seed, carriesTags: false)
             return world.complete.flatMap { world.verify($0).flaws }
@@ -54,7 +54,7 @@ import Testing
     }
 
     @Test(arguments: 0..<50 as Range<UInt64>)
-    func `show nothing that can't have been while processes end and others begin`(seed: UInt64) {
+    func `snapshots stay consistent while nodes restart`(seed: UInt64) {
         let world = market(seed, restarts: true)
         #expect(!world.complete.isEmpty)
         for record in world.complete {
@@ -63,7 +63,7 @@ import Testing
         }
     }
 
-    @Test func `name who does not answer, and don't wait for who is known to be gone`() throws {
+    @Test func `a snapshot lists unresponsive nodes, and does not wait for nodes known to be down`() throws {
         var world = GlobalSnapshotWorld(nodes: 3, seed: 1)
         for round in 0..<30 {
             world.pay(from: round % 3, to: (round + 1) % 3)
@@ -103,7 +103,7 @@ import Testing
             localID: NodeID(localID), process: 7, peers: (1...count).map { NodeID($0) }, options: options)
     }
 
-    @Test func `are complete at once on a single node`() throws {
+    @Test func `a snapshot completes immediately on a single node`() throws {
         var node = node(1, of: 1)
         var effects: [GlobalSnapshots.Effect] = []
         let begun = node.begin(at: now, into: &effects)
@@ -115,7 +115,7 @@ import Testing
         #expect(record.isComplete && record.parts == [.init(node: NodeID(1), pieces: [[1], [2]])])
     }
 
-    @Test func `leave out who has more to tell than may be, at once or later`() throws {
+    @Test func `a snapshot omits a node whose state exceeds the size limit, initially or later`() throws {
         var (origin, other) = (node(1, of: 2), node(2, of: 2))
         for pieces in [nil, [[UInt8](repeating: 0, count: 101)], [[UInt8](repeating: 0, count: 60)]] {
             var effects: [GlobalSnapshots.Effect] = []
@@ -138,7 +138,7 @@ import Testing
         }
     }
 
-    @Test func `are declined when too many are under way`() {
+    @Test func `a snapshot is declined when too many are in progress`() {
         var node = node(20, of: 20)
         for origin in 1...9 as ClosedRange<UInt64> {
             var effects: [GlobalSnapshots.Effect] = []
@@ -159,7 +159,7 @@ import Testing
                 && writer.count <= 1 + GlobalSnapshotID.maxConcurrent * GlobalSnapshotID.maxEncodedBytes)
     }
 
-    @Test func `don't come of nonsense`() {
+    @Test func `malformed or foreign messages start no snapshot`() {
         var node = node(1, of: 3)
         var effects: [GlobalSnapshots.Effect] = []
         let id = GlobalSnapshotID(origin: NodeID(2), number: 5)
@@ -187,7 +187,7 @@ import Testing
 }
 
 /// Checks that snapshots match their specification, by recording each state transition on a node.
-@Suite struct `Specification of snapshots` {
+@Suite struct `Specification of global snapshots` {
     private var node = GlobalSnapshots(localID: NodeID(1), process: 9, peers: [NodeID(2), NodeID(3)])
     private var steps: Set<String> = []
 
@@ -213,7 +213,7 @@ import Testing
         }
     }
 
-    @Test mutating func `every stated step is taken, and none that is not stated`() {
+    @Test mutating func `the observed snapshot transitions are exactly those of the specification`() {
         let ids = (1...5).map { GlobalSnapshotID(origin: NodeID(2), number: $0) }
         hear(ids[0], .marker(0), from: 2)
         hear(ids[0], .marker(5), from: 3)

@@ -82,7 +82,7 @@ import Testing
         return effects
     }
 
-    @Test func `what nobody sends is counted and changes nothing`() throws {
+    @Test func `a malformed payload is counted and changes no state`() throws {
         var (a, _) = try pair()
         let before = a.deadline
         for bad in [
@@ -100,7 +100,7 @@ import Testing
         #expect(a.counters.malformed == 13)
     }
 
-    @Test func `no part of a payload, and no damage to it, stops the process`() throws {
+    @Test func `a truncated or corrupt payload never crashes the process`() throws {
         var (a, _) = try pair()
         let whole = payload(
             9, 5, floor: 3, next: 1, bitmap: [1, 2, 3],
@@ -131,7 +131,7 @@ import Testing
     }
 
     @Test
-    func `old payloads, and payloads for other processes, deliver nothing that has an order or a number`()
+    func `stale or misaddressed payloads deliver no sequenced messages`()
         throws
     {
         var (a, _) = try pair()
@@ -152,7 +152,7 @@ import Testing
         #expect(receive(&a, payload(9, 5, [(.perfect, 1)])) == [])
     }
 
-    @Test func `a new process finds its way to a peer that has nothing to say, and begins at the beginning`()
+    @Test func `a restarted process reconnects to an idle peer and starts a new sequence`()
         throws
     {
         var (a, b) = try pair()
@@ -170,7 +170,7 @@ import Testing
         #expect(a.counters.malformed == 0 && next.counters.malformed == 0)
     }
 
-    @Test func `a window that is full, and whatever is too long or too late, is refused by name`() throws {
+    @Test func `a send is rejected with its reason when too long, expired or the window is full`() throws {
         var options = LinkOptions()
         (options.maxMessages, options.maxBytes) = (8, 2_000)
         var a = link(5, options)
@@ -197,7 +197,7 @@ import Testing
         #expect(rejection(0, .fairLoss, expires: late) == .full)
     }
 
-    @Test func `what came too early is held up to a bound, and sent again beyond it`() throws {
+    @Test func `out-of-order messages are buffered up to a limit, and must be resent beyond it`() throws {
         var options = LinkOptions()
         options.maxHeldBytes = 3
         var (a, _) = try pair(options)
@@ -209,7 +209,7 @@ import Testing
         #expect(receive(&a, payload(9, 5, floor: 2, [(.fifo, 4), (.fifo, 5)])).count == 2)
     }
 
-    @Test func `acknowledgements wait for company, but not for long`() throws {
+    @Test func `an acknowledgement is delayed briefly, unless a second payload arrives`() throws {
         var (a, b) = try pair()
         _ = try send(&a, .perfect, at: Self.start)
         var effects: [Link.Effect] = []
@@ -225,7 +225,7 @@ import Testing
         #expect(payloads(flush(&b, at: Self.start)).count == 1)
     }
 
-    @Test func `retransmissions come later and later, and their round trips count for nothing`() throws {
+    @Test func `retransmissions back off and are excluded from the round-trip estimate`() throws {
         var (a, b) = try pair()
         let before = a.roundTrip
         let number = try send(&a, .perfect, at: Self.start)
@@ -261,7 +261,7 @@ import Testing
         #expect(a.roundTrip == before)
     }
 
-    @Test func `of what is under way no more bytes than may be`() throws {
+    @Test func `bytes in flight stay within the congestion window`() throws {
         var (a, _) = try pair()
         for _ in 0..<200 { _ = try send(&a, .perfect, [UInt8](repeating: 0, count: 1_000), at: Self.start) }
         let first = payloads(flush(&a, at: Self.start))
@@ -273,7 +273,7 @@ import Testing
         #expect(payloads(flush(&a, at: now + .milliseconds(25))).count <= 7)
     }
 
-    @Test func `what left clearly later and arrived shows a loss before the time-out`() throws {
+    @Test func `an acknowledgement of later messages triggers retransmission before the timeout`() throws {
         var (a, b) = try pair()
         _ = try send(&a, .perfect, at: Self.start)
         _ = flush(&a, at: Self.start)
@@ -287,7 +287,7 @@ import Testing
         #expect(later - Self.start < a.options.minTimeout)
     }
 
-    @Test func `no more messages are under way than there are numbers in the window`() throws {
+    @Test func `messages in flight never exceed the sequence number window`() throws {
         var (a, b) = try pair()
         for _ in 0..<1_000 { _ = try send(&a, .perfect, at: Self.start) }
         var effects: [Link.Effect] = []
@@ -301,7 +301,7 @@ import Testing
         #expect(delivered.count == 1_000 && acknowledged.count == 1_000)
     }
 
-    @Test func `numbers are noted whatever their order, and shown as they are`() throws {
+    @Test func `the receive window matches a reference set for numbers in any order`() throws {
         var random = SeededRandom(seed: 3)
         for _ in 0..<200 {
             var reception = ReceiveWindow()

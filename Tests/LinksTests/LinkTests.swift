@@ -37,7 +37,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
     }
 
     @Test(arguments: 0..<100 as Range<UInt64>)
-    func `over a bad network every message is delivered once, and FIFO ones in order`(seed: UInt64) throws {
+    func `over a lossy network every message is delivered once, and FIFO ones in order`(seed: UInt64) throws {
         var network = LinkWorld.Network()
         network.replays = seed % 3 == 0 ? 20 : 0
         var world = LinkWorld(nodes: 2, network: network, seed: seed)
@@ -71,7 +71,8 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
     }
 
     @Test(arguments: 0..<100 as Range<UInt64>)
-    func `restarts leave messages open, but none comes twice, and none is forgotten`(seed: UInt64) throws {
+    func `across restarts no message is delivered twice, and every send gets an outcome`(seed: UInt64) throws
+    {
         var network = LinkWorld.Network()
         network.replays = 10
         var world = LinkWorld(nodes: 2, network: network, seed: seed)
@@ -143,7 +144,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
     }
 
     @Test(arguments: 0..<50 as Range<UInt64>)
-    func `what runs out of time is told, and holds nothing up`(seed: UInt64) throws {
+    func `an expired message is reported and does not block later ones`(seed: UInt64) throws {
         var world = LinkWorld(nodes: 2, seed: seed)
         world.network.replays = 5
         var numbers: [UInt64: Int] = [:]
@@ -186,7 +187,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         #expect(world.links[0][1].deadline == .never)
     }
 
-    @Test func `stubborn messages come again and again until they are stopped or expire`() throws {
+    @Test func `stubborn messages are retransmitted until they are stopped or expire`() throws {
         var network = LinkWorld.Network()
         network.duplication = 0
         var world = LinkWorld(nodes: 2, network: network, seed: 4)
@@ -212,7 +213,7 @@ func label(_ bytes: ArraySlice<UInt8>) -> Int {
         #expect(world.links[0][1].load == (0, 0))
     }
 
-    @Test func `fair-loss messages leave once, known peer or not`() throws {
+    @Test func `fair-loss messages are sent once, whether or not the peer is known`() throws {
         var network = LinkWorld.Network()
         network.duplication = 0
         var world = LinkWorld(nodes: 2, network: network, seed: 5)

@@ -35,7 +35,7 @@ import WAL
         return result
     }
 
-    @Test func `the first member founds the cluster when all have said twice that they are empty`() {
+    @Test func `the first member bootstraps the cluster after all peers report empty disks twice`() {
         var first = Self.node(1)
         #expect(round(&first) { Self.empty($0) } == nil)
         #expect(first.pendingPeers.isEmpty)
@@ -44,7 +44,7 @@ import WAL
                 == VoterState(disk: 1, hasVote: true, bootstrapDisks: Self.founders))
     }
 
-    @Test func `nobody else does, nor who holds entries, nor while one is silent`() {
+    @Test func `no bootstrap by a later member, a member with entries, or while a peer is silent`() {
         var second = Self.node(2)
         var held = Self.node(1)
         var lonely = Self.node(1)
@@ -56,7 +56,7 @@ import WAL
         #expect(lonely.pendingPeers == [NodeID(3)])
     }
 
-    @Test func `a disk that changes between the two rounds begins them anew`() {
+    @Test func `a peer's disk changing between the two bootstrap rounds restarts them`() {
         var first = Self.node(1)
         #expect(round(&first) { Self.empty($0) } == nil)
         #expect(round(&first) { Self.empty($0 == 2 ? 22 : 3) } == nil)
@@ -65,7 +65,7 @@ import WAL
         #expect(round(&first) { Self.empty($0 == 2 ? 22 : 3) }?.bootstrapDisks[1].disk == 22)
     }
 
-    @Test func `who is among the founders has a vote, and whose disk is not has lost one`() {
+    @Test func `a node on its bootstrap disk may vote, and a node on a replaced disk may not`() {
         var third = Self.node(3)
         #expect(round(&third) { $0 == 2 ? Self.founded : .none }?.hasVote == true)
         var replaced = Self.node(3, disk: 33)
@@ -73,13 +73,13 @@ import WAL
         #expect(replaced.isReplaced && replaced.deadline == .never)
     }
 
-    @Test func `a member that does not know the question is one of a cluster`() {
+    @Test func `a peer that does not support the bootstrap query implies an existing cluster`() {
         var first = Self.node(1)
         #expect(round(&first) { $0 == 2 ? .unsupported : Self.empty($0) } == nil)
         #expect(first.isReplaced)
     }
 
-    @Test func `a standing is read as it was written, and nothing else is`() {
+    @Test func `voter state round-trips through its encoding, and corrupt bytes are rejected`() {
         let voterState = VoterState(disk: .max, hasVote: true, bootstrapDisks: Self.founders)
         var bytes = voterState.encode()
         #expect(VoterState(decoding: bytes) == voterState)

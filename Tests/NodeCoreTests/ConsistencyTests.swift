@@ -139,7 +139,7 @@ private final class Cluster {
     }
 
     @Test(arguments: [(2, 0), (3, 0), (1, 1), (4, 0)])
-    func `without a majority no node is taken out`(voters: Int, learners: Int) {
+    func `without a digest majority, no node is taken out of service`(voters: Int, learners: Int) {
         let cluster = Cluster(voters: voters, learners: learners)
         // Two against two, or all differ.
         for node in cluster.nodes.indices {
@@ -149,7 +149,7 @@ private final class Cluster {
         #expect(cluster.outOfService.isEmpty && cluster.nodes.allSatisfy { $0.consistency.undecided != nil })
     }
 
-    @Test func `a mismatch stays open while one of its replicas is down`() throws {
+    @Test func `a digest mismatch stays unresolved while one of its replicas is down`() throws {
         let cluster = Cluster(voters: 1, learners: 1)
         cluster.nodes[1].injectDivergence(1)
         cluster.run(seconds: 16)
@@ -163,7 +163,7 @@ private final class Cluster {
         #expect(cluster.nodes[0].consistency.undecided == nil)
     }
 
-    @Test func `a replica that is out of service supports no majority`() {
+    @Test func `an out-of-service replica does not count towards a digest majority`() {
         let cluster = Cluster(voters: 3)
         let (first, second) = (cluster.followers[0], cluster.followers[1])
         cluster.nodes[first].injectDivergence(1)
@@ -173,14 +173,14 @@ private final class Cluster {
         #expect(cluster.outOfService == [first] && cluster.nodes[second].consistency.undecided != nil)
     }
 
-    @Test func `a learner is compared too`() {
+    @Test func `a diverged learner is taken out of service too`() {
         let cluster = Cluster(voters: 3, learners: 1)
         cluster.nodes[3].injectDivergence(1)
         cluster.run(seconds: 16)
         #expect(cluster.outOfService == [3])
     }
 
-    @Test func `lost messages only delay the detection`() {
+    @Test func `lost messages only delay the detection of divergence`() {
         let cluster = Cluster(voters: 3)
         let victim = cluster.followers[0]
         var lost = (poll: false, result: false)
@@ -209,7 +209,8 @@ private final class Cluster {
         #expect(node.outOfService == nil)
     }
 
-    @Test(arguments: [1, 3]) func `a request is served at once by a new round`(voters: Int) throws {
+    @Test(arguments: [1, 3]) func `a requested comparison immediately starts a new round`(voters: Int) throws
+    {
         let cluster = Cluster(voters: voters)
         let node = cluster.followers.first ?? 0
         let after = cluster.nodes[node].requestComparison()
@@ -218,14 +219,14 @@ private final class Cluster {
         #expect(later.count == 1 && later.first?.reports.compactMap(\.digest).count == voters)
     }
 
-    @Test func `nothing is sent below level 3`() {
+    @Test func `no digest messages are sent below format level 3`() {
         let cluster = Cluster(voters: 3, level: FormatLevel(2))
         _ = cluster.nodes[0].requestComparison()
         cluster.run(seconds: 12, writing: true)
         #expect(cluster.leader != nil && cluster.digestMessages == 0)
     }
 
-    @Test func `the interval grows with the state, up to a limit`() {
+    @Test func `the comparison interval grows with the state size, up to a limit`() {
         var coordinator = DigestCoordinator(term: Term(1), minInterval: .seconds(5), at: .zero)
         for (bytes, busy, idle) in [(0, 5, 10), (100_000_000, 200, 200), (1 << 40, 900, 900)] {
             coordinator.stateBytes = bytes

@@ -87,7 +87,7 @@ private struct Trio {
 }
 
 @Suite struct HangingDiskTests {
-    @Test func `a leader whose disk hangs hands over within moments of noticing`() throws {
+    @Test func `a leader whose disk hangs transfers leadership right after detecting the stall`() throws {
         var trio = Trio()
         #expect(trio.wait(.seconds(5)) { $0.leader != nil })
         let leader = try #require(trio.leader)
@@ -99,7 +99,7 @@ private struct Trio {
         #expect(trio.wait(.milliseconds(100)) { $0.leader != nil && $0.leader != leader })
     }
 
-    @Test func `and it stays out of office as long as that lasts`() throws {
+    @Test func `a node does not regain leadership while its disk hangs`() throws {
         var trio = Trio()
         #expect(trio.wait(.seconds(5)) { $0.leader != nil })
         let first = try #require(trio.leader)

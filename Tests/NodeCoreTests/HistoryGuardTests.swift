@@ -91,14 +91,14 @@ import Wire
         endTurn()
     }
 
-    @Test mutating func `a leader of the same history is followed, and one of another is not`() {
+    @Test mutating func `a node follows a leader of its own history and rejects one of another`() {
         let rejected = receive(Self.heartbeat, from: 2, Self.foreign)
         #expect(rejected && node.replica.raft.leader == nil && node.replica.raft.term == Term(1))
         receive(Self.heartbeat, from: 3, stamp)
         #expect(node.replica.raft.leader == NodeID(3) && node.outOfService == nil)
     }
 
-    @Test mutating func `a leader without an applied identity must have this one in its log`() {
+    @Test mutating func `a leader with no applied history ID must have the follower's ID in its log`() {
         receive(Self.heartbeat, from: 2, HistoryStamp())
         receive(Self.heartbeat, from: 2, HistoryStamp(), unapplied: 99)
         #expect(node.replica.raft.leader == nil)
@@ -112,7 +112,7 @@ import Wire
         #expect(node.replica.raft.leader == NodeID(2))
     }
 
-    @Test mutating func `an empty founder elects a cofounder that has an identity`() {
+    @Test mutating func `an empty bootstrap member votes for a fellow bootstrap member with a history ID`() {
         node = Self.node(Keyspace())
         let founders = (1...3).map { BootstrapDisk(node: NodeID($0), disk: 10 + $0) }
         var entitlement = VoteEligibility(
@@ -125,7 +125,7 @@ import Wire
         #expect(node.replica.raft.vote == NodeID(2))
     }
 
-    @Test mutating func `an empty node elects no survivor of another history`() {
+    @Test mutating func `an empty node does not vote for a candidate from another history`() {
         node = Self.node(Keyspace())
         receive(Self.voteRequest, from: 2, Self.foreign)
         #expect(node.replica.raft.vote == nil)
@@ -150,7 +150,7 @@ import Wire
         #expect(node.outOfService == nil)
     }
 
-    @Test mutating func `a leader that has long been silent keeps no node in service`() {
+    @Test mutating func `a long-silent leader does not keep a node in service`() {
         receive(Self.heartbeat, from: 3, stamp)
         // No timeout is delivered, as on a learner.
         now = .zero + HistoryGuard.leaderTimeout
@@ -158,13 +158,14 @@ import Wire
         #expect(node.replica.raft.leader == NodeID(3) && node.outOfService == .foreignHistory)
     }
 
-    @Test mutating func `a sole founder yields to a cluster that counts it as a member`() {
+    @Test mutating func `a sole bootstrap voter goes out of service when another cluster asks for its vote`()
+    {
         node = Self.node(Self.bootstrapped, voters: 1)
         receive(Self.voteRequest, from: 2, Self.foreign)
         #expect(node.outOfService == .claimedByOtherHistory)
     }
 
-    @Test mutating func `a restored sole voter yields only to a leader`() {
+    @Test mutating func `a restored sole voter goes out of service for a foreign leader, not a candidate`() {
         node = Self.node(Self.restored, voters: 1)
         let rejected = receive(Self.voteRequest, from: 2, Self.foreign)
         #expect(rejected && node.outOfService == nil)
@@ -181,7 +182,9 @@ import Wire
     }
 
     @Test(arguments: [(3, false), (2, true)] as [(UInt64, Bool)])
-    mutating func `a leftover with an unapplied identity gets no vote`(voters: UInt64, isNeeded: Bool) {
+    mutating func `a candidate with a foreign unapplied history ID gets a vote only if quorum needs it`(
+        voters: UInt64, isNeeded: Bool
+    ) {
         node = Self.node(Self.restored, voters: voters)
         receive(Self.voteRequest, from: 2, stamp, unapplied: 99)
         #expect((node.replica.raft.vote != nil) == isNeeded)
@@ -214,7 +217,7 @@ import Wire
         #expect(node.outOfService == .foreignHistory)
     }
 
-    @Test mutating func `an identity that was never committed is overwritten`() {
+    @Test mutating func `an uncommitted history ID is overwritten`() {
         node = Self.node(Self.restored)
         receive(appendIdentity(98, term: 2), from: 2, term: 2, stamp, unapplied: 98)
         receive(appendIdentity(99, term: 3), from: 3, term: 3, stamp, unapplied: 99)
@@ -223,21 +226,24 @@ import Wire
 
     /// Member 4 has joined only the other history.
     @Test(arguments: [2, 4] as [UInt64])
-    mutating func `a node without a leader yields to the leader of another history`(leader: UInt64) {
+    mutating func `a leaderless node goes out of service on hearing from another history's leader`(
+        leader: UInt64
+    ) {
         receive(Self.heartbeat, from: leader, Self.foreign)
         #expect(node.outOfService == .foreignHistory)
         receive(Self.heartbeat, from: 3, stamp)
         #expect(node.outOfService == nil)
     }
 
-    @Test mutating func `a leftover's commit index does not keep a restored member from campaigning`() {
+    @Test mutating func `an old cluster's commit index does not stop a restored member from campaigning`() {
         node = Self.node(Self.restored)
         node.recordCommitted(LogPosition(index: LogIndex(40), term: Term(3)), at: now, wall: Self.wall)
         node.step(.timeout, at: now + .seconds(10), wall: Self.wall)
         #expect(node.replica.raft.role == .preCandidate)
     }
 
-    @Test mutating func `a restored member follows a leader of that backup, but elects no leftover`() {
+    @Test mutating func `a restored member follows, but does not vote for, an earlier restore of its backup`()
+    {
         node = Self.node(Self.restored)
         let earlier = HistoryStamp(origin: stamp.origin, id: HistoryID(99), since: LogIndex(4))
         receive(Self.voteRequest, from: 2, earlier)

@@ -50,7 +50,7 @@ import Testing
 
     private let three = Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)])
 
-    @Test func `who comes learns first, and votes once it holds everything`() throws {
+    @Test func `a new member joins as a learner and is promoted once it has caught up`() throws {
         let list = try list([come(4)])
         let learning = Configuration(voters: three.voters, learners: nodes(4))
         #expect(step(to: list, from: three, ready: nodes(2, 3)) == .propose(learning))
@@ -62,7 +62,7 @@ import Testing
         #expect(step(to: list, from: four, ready: nodes(2, 3, 4)) == .done)
     }
 
-    @Test func `who leads and is to go hands over first`() throws {
+    @Test func `a leader that is being removed transfers leadership first`() throws {
         let list = try list([go(1)])
         #expect(step(to: list, from: three, ready: nodes(2, 3)) == .transferLeadership(to: NodeID(2)))
         let joint = Configuration(voters: nodes(2, 3), outgoing: three.voters)
@@ -71,20 +71,20 @@ import Testing
         #expect(step(to: list, from: joint, ready: []) == .propose(Configuration(voters: nodes(2, 3))))
     }
 
-    @Test func `nothing is begun that can't be ended`() throws {
+    @Test func `a membership change does not start until the new quorum is ready`() throws {
         let list = try list([go(3)])
         #expect(step(to: list, from: three, ready: nodes(3)) == .wait(for: nodes(2)))
         #expect(step(to: list, from: three, ready: nodes(2)) != .wait(for: nodes(2)))
     }
 
-    @Test func `who has lost its disk is not needed before it has its vote again`() throws {
+    @Test func `a membership change waits for a needed voter that lost its disk to regain its vote`() throws {
         let list = try list([go(2)])
         #expect(step(to: list, from: three, ready: nodes(2, 3), silent: nodes(3)) == .wait(for: nodes(3)))
         let joint = Configuration(voters: nodes(1, 3), outgoing: three.voters)
         #expect(step(to: list, from: three, ready: nodes(2, 3)) == .propose(joint))
     }
 
-    @Test func `all three are replaced at once when the others hold everything`() throws {
+    @Test func `all three voters are replaced in one change once the new ones have caught up`() throws {
         let list = try list([come(4), come(5), come(6)], isWhole: true)
         let learning = Configuration(voters: three.voters, learners: nodes(4, 5, 6))
         #expect(step(to: list, from: learning, ready: nodes(2, 3, 4, 5)) == .wait(for: nodes(6)))
@@ -94,7 +94,7 @@ import Testing
             step(to: list, from: joint, ready: nodes(2, 3, 4, 5, 6)) == .transferLeadership(to: NodeID(4)))
     }
 
-    @Test func `who loses its vote keeps its copy`() throws {
+    @Test func `a demoted voter stays on as a learner`() throws {
         let list = try list([MemberSpec { ($0.name, $0.role) = ("n3", .learner) }])
         let joint = Configuration(voters: nodes(1, 2), outgoing: three.voters)
         #expect(step(to: list, from: three, ready: nodes(2, 3)) == .propose(joint))
@@ -103,14 +103,14 @@ import Testing
         #expect(step(to: list, from: rest, ready: nodes(2, 3)) == .done)
     }
 
-    @Test func `numbers are never given again, and names are`() throws {
+    @Test func `member IDs are never reused, but names can be`() throws {
         let replaced = try list([
             go(3), MemberSpec { ($0.name, $0.url, $0.presence) = ("n3", "http://h9:1", .new) },
         ])
         #expect(replaced.active.map(\.id) == nodes(1, 2, 4) && replaced.member(named: "n3")?.id == NodeID(4))
     }
 
-    @Test func `refuses what makes no sense, whole`() throws {
+    @Test func `an invalid membership change is rejected as a whole`() throws {
         func rejection(_ specs: [MemberSpec], isWhole: Bool = false) -> MembershipRejection? {
             do {
                 _ = try list(specs, isWhole: isWhole)

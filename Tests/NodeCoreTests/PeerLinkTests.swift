@@ -85,7 +85,8 @@ private final class Window {
 
     // MARK: Deliberately dropped batches
 
-    @Test(arguments: [false, true]) func `a lost batch makes room, and tells as much as silence does`(
+    @Test(arguments: [false, true])
+    func `a lost batch frees its slot, and its writes are not reported as undelivered`(
         isCut isPartitioned: Bool
     ) throws {
         _ = link.enqueue(forward(1...2))
@@ -104,7 +105,7 @@ private final class Window {
 
     // MARK: Held responses
 
-    @Test func `a hand-over does not wait behind slow requests, and has one place of its own`() {
+    @Test func `a leadership transfer bypasses slow requests through one reserved slot`() {
         for number in UInt64(1)...4 {
             _ = link.enqueue(note(number))
             #expect((link.nextBatch(at: .zero) != nil) == (number < 4))
@@ -116,7 +117,7 @@ private final class Window {
         #expect(link.nextBatch(at: .milliseconds(600)) == nil)
     }
 
-    @Test func `an answer waits until what its turn wrote is on disk`() throws {
+    @Test func `a response is held until its turn's writes are durable`() throws {
         hold(1, at: 0)
         link.scheduleHeld(after: 7)
         #expect(link.nextAnswer(durable: 6, at: .milliseconds(1)) == nil)
@@ -128,7 +129,7 @@ private final class Window {
         #expect(link.nextAnswer(durable: 100, at: .milliseconds(100)) == nil)
     }
 
-    @Test func `a later turn does not put off the answers of an earlier one`() throws {
+    @Test func `a later turn's writes do not delay an earlier turn's responses`() throws {
         hold(1, at: 0)
         link.scheduleHeld(after: 7)
         hold(2, at: 1)
@@ -142,7 +143,7 @@ private final class Window {
         #expect(link.nextAnswer(durable: 9, at: .milliseconds(1))?.0.id == PeerRequestID(2))
     }
 
-    @Test func `an answer is not held for longer than the limit`() {
+    @Test func `a response is not held longer than the limit`() {
         #expect(link.deadline == .never)
         hold(1, at: 10)
         hold(2, at: 12)
@@ -155,7 +156,7 @@ private final class Window {
         #expect(link.nextAnswer(durable: 0, at: .milliseconds(17))?.0.id == PeerRequestID(2))
     }
 
-    @Test func `an answer to a closed connection is dropped`() {
+    @Test func `a response to a closed connection is dropped`() {
         hold(1, at: 0)
         hold(2, at: 0)
         link.forget(PeerRequestID(1))
@@ -166,7 +167,7 @@ private final class Window {
 
     // MARK: Requests
 
-    @Test func `messages leave in an answer rather than in a request`() throws {
+    @Test func `messages are piggybacked on a held response rather than sent in a new request`() throws {
         hold(1, at: 0)
         link.scheduleHeld(after: 7)
         _ = link.enqueue(note(1))
@@ -182,7 +183,7 @@ private final class Window {
         #expect(link.sent == 2)
     }
 
-    @Test func `while enough is under way messages gather for the next request`() throws {
+    @Test func `at the in-flight limit, messages accumulate for the next request`() throws {
         var batches: [UInt64] = []
         for number in 1...3 as ClosedRange<UInt64> {
             _ = link.enqueue(note(number))
@@ -228,7 +229,7 @@ private final class Window {
             Message(from: NodeID(1), to: NodeID(2), term: Term(term), body: .append(append)))
     }
 
-    @Test func `signs of life pass what is large`() throws {
+    @Test func `heartbeats bypass queued large messages`() throws {
         var batches: [UInt64] = []
         for number in 1...2 as ClosedRange<UInt64> {
             _ = link.enqueue(note(number, bytes: 200_000))
@@ -243,7 +244,7 @@ private final class Window {
         #expect(try #require(link.nextBatch(at: .zero)).messages == [note(3, bytes: 200_000)])
     }
 
-    @Test func `what is large goes in no answer`() throws {
+    @Test func `a large message is never piggybacked on a response`() throws {
         hold(1, at: 0)
         _ = link.enqueue(note(1, bytes: 200_000))
         _ = link.enqueue(note(2))
@@ -251,7 +252,7 @@ private final class Window {
         #expect(try #require(link.nextBatch(at: .zero)).messages == [note(1, bytes: 200_000)])
     }
 
-    @Test func `entries on their way in a large request are not sent again`() throws {
+    @Test func `entries in flight in a large request are not resent`() throws {
         _ = link.enqueue(append(5...6, bytes: 100_000))
         let (_, batch) = try #require(link.nextBatch(at: .zero))
         _ = link.enqueue(append(7...7, bytes: 100))
@@ -269,7 +270,7 @@ private final class Window {
         #expect(link.outbox.count == 4)
     }
 
-    @Test func `entries that have arrived are not sent again while the peer writes them down`() throws {
+    @Test func `delivered entries are not resent while the peer persists them`() throws {
         func arrives(_ indices: ClosedRange<UInt64>, at now: Int) throws {
             #expect(link.enqueue(append(indices, bytes: 100_000), at: .milliseconds(now)).isEmpty)
             link.answered(try #require(link.nextBatch(at: .milliseconds(now))).batch, at: .milliseconds(now))
@@ -295,7 +296,7 @@ private final class Window {
         #expect(isSentAgain(7...7, at: 2012))
     }
 
-    @Test func `over a thin line one large request follows the other`() throws {
+    @Test func `on a low-bandwidth link, large requests are sent one at a time`() throws {
         for number in 1...3 as ClosedRange<UInt64> { _ = link.enqueue(note(number, bytes: 3_000_000)) }
         let first = try #require(link.nextBatch(at: .zero))
         let second = try #require(link.nextBatch(at: .zero))
@@ -305,14 +306,14 @@ private final class Window {
         #expect(link.nextBatch(at: .milliseconds(6000)) != nil)
     }
 
-    @Test func `small requests are no reason to hold entries back`() throws {
+    @Test func `entries in flight in a small request can be resent`() throws {
         _ = link.enqueue(append(5...6, bytes: 100))
         _ = try #require(link.nextBatch(at: .zero))
         _ = link.enqueue(append(5...6, bytes: 100))
         #expect(link.outbox.count == 1)
     }
 
-    @Test func `where requests take long, what small ones carry is not sent again for a moment`() throws {
+    @Test func `on a high-latency link, entries in small requests are not resent for a short time`() throws {
         _ = link.enqueue(note(1))
         link.answered(try #require(link.nextBatch(at: .zero)).batch, at: .milliseconds(200))
         _ = link.enqueue(append(5...6, bytes: 10_000), at: .milliseconds(200))
@@ -323,7 +324,7 @@ private final class Window {
         #expect(link.outbox.count == 1)
     }
 
-    @Test func `a request carries what the line does in about a second`() throws {
+    @Test func `the batch size limit adapts to about one second of link bandwidth`() throws {
         func capacity(after milliseconds: Int, bytes: Int = 200_000) throws -> Int {
             _ = link.enqueue(note(1, bytes: bytes))
             link.answered(try #require(link.nextBatch(at: .zero)).batch, at: .milliseconds(milliseconds))
@@ -341,7 +342,7 @@ private final class Window {
         #expect(try capacity(after: 100) == 2 * link.limits.large)
     }
 
-    @Test func `writes come back when their request certainly never arrived`() throws {
+    @Test func `forwarded writes are returned when their request certainly never arrived`() throws {
         _ = link.enqueue(forward(1...2))
         _ = link.enqueue(note(50))
         _ = link.enqueue(forward(3...3))
@@ -362,7 +363,7 @@ private final class Window {
         #expect(link.roundTrip == nil)
     }
 
-    @Test func `writes in an answer are not known to be lost`() throws {
+    @Test func `writes piggybacked on a response are never reported as undelivered`() throws {
         hold(1, at: 0)
         _ = link.enqueue(forward(1...2))
         let (_, messages, batch) = try #require(link.nextAnswer(durable: 0, at: .milliseconds(9)))
@@ -371,7 +372,7 @@ private final class Window {
         #expect(link.failed(batch, reached: false).isEmpty)
     }
 
-    @Test func `too many messages give up the oldest half, and say which writes were among them`() {
+    @Test func `a full outbox drops its oldest half and returns the writes among them`() {
         #expect(link.canQueueBestEffort)
         #expect(link.enqueue(forward(1...2)).isEmpty)
         for number in 2...link.limits.outbox { #expect(link.enqueue(note(UInt64(number))).isEmpty) }
@@ -385,7 +386,7 @@ private final class Window {
 
     // MARK: Received batches
 
-    @Test func `a batch is taken once`() {
+    @Test func `a duplicate batch is ignored`() {
         #expect(link.note(envelope(1), at: .milliseconds(3)))
         #expect(!link.note(envelope(1), at: .milliseconds(4)))
         #expect(link.note(envelope(2), at: .milliseconds(5)))
@@ -394,14 +395,14 @@ private final class Window {
         #expect(link.lastContact == .milliseconds(5))
     }
 
-    @Test func `hearing from a peer ends its failing`() {
+    @Test func `a batch from a peer clears the link's failing state`() {
         _ = link.failed(1, reached: false)
         #expect(link.isFailing)
         #expect(link.note(envelope(1), at: .zero))
         #expect(!link.isFailing)
     }
 
-    @Test func `the round trip is smoothed`() throws {
+    @Test func `the round-trip estimate is smoothed`() throws {
         func roundTrip(_ milliseconds: Int) throws -> Int64 {
             _ = link.enqueue(note(1))
             let batch = try #require(link.nextBatch(at: .milliseconds(100))).batch
@@ -427,7 +428,7 @@ private final class Window {
     }
 
     @Test(arguments: 1...20 as ClosedRange<UInt64>)
-    func `tells what a set would tell of the newest batches`(seed: UInt64) {
+    func `the batch window matches a reference set of the newest batches`(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         let window = Window()
         var model = Model()
@@ -446,7 +447,7 @@ private final class Window {
         }
     }
 
-    @Test func `is exact around its edges`() {
+    @Test func `the batch window is exact at its boundaries`() {
         for newest in [1023, 1024, 1025, 2047, 2048, 5000] as [UInt64] {
             let window = Window()
             #expect(window.insert(newest))
@@ -463,7 +464,7 @@ private final class Window {
         #expect(window.insert(.max - 1023) && !window.insert(.max - 1024))
     }
 
-    @Test func `each process of the peer counts for itself, whoever speaks in between`() {
+    @Test func `the batch window tracks each peer incarnation separately, even when interleaved`() {
         let window = Window()
         for incarnation in 1...5 as ClosedRange<UInt64> {
             for batch in 1...3 as ClosedRange<UInt64> { #expect(window.insert(batch, of: incarnation)) }
@@ -476,7 +477,7 @@ private final class Window {
         }
     }
 
-    @Test func `a stranger among the processes pushes out the one not heard longest`() {
+    @Test func `a new incarnation evicts the least recently seen one from the batch window`() {
         let window = Window()
         #expect(window.insert(1, of: 1))
         for stranger in 2...8 as ClosedRange<UInt64> { #expect(window.insert(1, of: stranger)) }

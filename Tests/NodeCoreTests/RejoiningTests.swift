@@ -76,7 +76,7 @@ import Wire
         }
     }
 
-    @Test mutating func `what was asked for shows that all is there, however late it comes`() throws {
+    @Test mutating func `a rejoining node has caught up once its own command commits, however late`() throws {
         wait(seconds: 9)
         #expect((4...6).contains(request.count), "asked \(request.count) times")
         let command = try #require(request.first)
@@ -87,7 +87,8 @@ import Wire
         #expect(node.hasCaughtUp)
     }
 
-    @Test(arguments: [true, false]) mutating func `a snapshot shows it, if it holds what was asked for`(
+    @Test(arguments: [true, false])
+    mutating func `a snapshot catches up a rejoining node only if it includes the node's command`(
         _ holdsIt: Bool
     ) throws {
         wait(seconds: 1)

@@ -34,7 +34,7 @@ import Testing
             total: UInt64(bytes.count))
     }
 
-    @Test mutating func `damage is found in the part that completes a damaged block`() {
+    @Test mutating func `corruption is detected in the chunk that completes the corrupt block`() {
         let (middle, end) = (Self.bytes.count / 2, Self.bytes.count)
         var isSound = send(Self.damaged, 0..<middle)
         #expect(isSound && !served.isDamaged(Self.position(100)))
@@ -43,7 +43,7 @@ import Testing
         #expect(!served.isDamaged(Self.position(99)))
     }
 
-    @Test mutating func `two peers fetch the same file side by side, and a part may be asked for twice`() {
+    @Test mutating func `two peers can fetch the same checkpoint concurrently, and repeat a chunk`() {
         let (middle, end) = (Self.bytes.count / 2, Self.bytes.count)
         for range in [0..<10, 0..<10, 10..<middle, 10..<middle, 10..<middle, middle..<end, middle..<end] {
             let isSound = send(Self.bytes, range)
@@ -54,7 +54,7 @@ import Testing
         #expect(isTaken && !served.isDamaged(Self.position(100)))
     }
 
-    @Test mutating func `of too many transfers the oldest is not followed any more`() {
+    @Test mutating func `over the transfer limit, the oldest transfer is no longer verified`() {
         for _ in 0...ServedCheckpoints.transferLimit { _ = send(Self.damaged, 0..<10) }
         let rest = 10..<Self.bytes.count
         var other = ServedCheckpointsTests()
@@ -66,7 +66,7 @@ import Testing
         #expect(!isSound, "there are as many as are followed")
     }
 
-    @Test mutating func `damage is told at once, and then ever more seldom`() {
+    @Test mutating func `checkpoint corruption is reported immediately, then with exponential backoff`() {
         served.markDamaged(of: Self.position(100), "rot")
         var now = Instant.zero + .seconds(1)
         for pause in [10, 20, 40, 80, 160, 300, 300] {
@@ -91,7 +91,7 @@ import Testing
         #expect(other == nil, "nothing is known against it")
     }
 
-    @Test func `a node in which nothing happens writes its state again at the same position`() {
+    @Test func `an idle node rewrites a corrupt checkpoint at the same log position`() {
         let configuration = Configuration(voters: (1...3).map { NodeID($0) })
         let reference = SnapshotReference(position: Self.position(100), configuration: configuration)
         var keyspace = Keyspace()

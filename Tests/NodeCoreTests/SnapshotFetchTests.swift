@@ -62,7 +62,7 @@ import Wire
         return nil
     }
 
-    @Test mutating func `a snapshot that is loaded does not hide that the next one's fetch fails`() {
+    @Test mutating func `loading one snapshot does not mask the failure of the next fetch`() {
         #expect(offer(10) != nil)
         // The first snapshot is loaded after a new leader has offered its own.
         let second = offer(20, term: 2)
@@ -74,7 +74,7 @@ import Wire
         #expect(offer(20, term: 2) != nil, "the core must not wait for a fetch that is over")
     }
 
-    @Test mutating func `a fetch is not given up while it waits for the disk`() throws {
+    @Test mutating func `a snapshot fetch does not time out while it waits for the disk`() throws {
         let offered = offer(10)
         let id = try #require(offered)
         _ = step(.fetched(id: id, offset: 0, bytes: [1], isLast: false))
@@ -88,7 +88,7 @@ import Wire
         #expect(offer(10) != nil, "the wait for the line counts")
     }
 
-    @Test mutating func `a fetch of which nothing comes is given up, with more patience each time`() {
+    @Test mutating func `a stalled snapshot fetch times out, with a longer timeout each time`() {
         for timeout in [5, 10, 20, 30, 30] {
             #expect(offer(10) != nil)
             now = now + .milliseconds(1000 * timeout - 1)

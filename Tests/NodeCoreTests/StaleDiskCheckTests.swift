@@ -9,7 +9,7 @@ import WAL
 @Suite struct StaleDiskCheckTests {
     private static let peers = [NodeID(2), NodeID(3)]
 
-    @Test func `it asks all at once, and is satisfied when each has answered or can't be reached`() {
+    @Test func `the check queries all peers at once and passes when each replied or is unreachable`() {
         var node = StaleDiskCheck(peers: Self.peers, at: .zero)
         #expect(node.dueQueries(at: .zero).map(\.node) == Self.peers)
         node.record(NodeID(2), hasReplied: true, at: .zero)
@@ -18,7 +18,7 @@ import WAL
         #expect(node.isSatisfied(at: .zero) && !node.isOver(at: .zero))
     }
 
-    @Test func `it does not wait for long for one that is silent, nor for all`() {
+    @Test func `the check waits only briefly for one silent peer, or for all of them`() {
         var node = StaleDiskCheck(peers: Self.peers, at: .zero)
         let silent = node
         node.record(NodeID(2), hasReplied: true, at: .zero + .milliseconds(5))
@@ -29,7 +29,7 @@ import WAL
         )
     }
 
-    @Test func `who has not answered is asked again, up to a limit`() {
+    @Test func `a peer that has not replied is queried again, up to a time limit`() {
         var node = StaleDiskCheck(peers: Self.peers, at: .zero)
         var (now, count) = (Instant.zero, 0)
         while !node.isOver(at: now) {
@@ -42,7 +42,7 @@ import WAL
         #expect(now == .zero + .seconds(30) && (20...60).contains(count), "\(count) questions")
     }
 
-    @Test func `a testimony is read as it was written, and nothing else is`() {
+    @Test func `a peer state reply round-trips through its encoding, and invalid text is rejected`() {
         let voterState = VoterState(disk: 7, hasVote: true)
         let known = LastKnownPeerState(term: Term(5), matchIndex: LogIndex(20), hasVoted: true)
         for reply in [

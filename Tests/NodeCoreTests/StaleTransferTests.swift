@@ -9,7 +9,9 @@ import Wire
 
 @Suite struct StaleTransferTests {
     @Test(arguments: [(UInt64(0), Role.candidate), (8, .candidate), (9, .follower), (80, .follower)])
-    func `a hand-over counts unless many later batches came before it`(lateness: UInt64, role: Role) {
+    func `a leadership transfer is honored unless many later batches arrived before it`(
+        lateness: UInt64, role: Role
+    ) {
         var node = UnknownPeerTests.node(Keyspace())
         func receive(_ body: Message.Body, in batch: UInt64) {
             let message = Message(from: NodeID(2), to: NodeID(1), term: Term(5), body: body)

@@ -57,7 +57,7 @@ import Wire
 
     private mutating func meets(_ peer: UInt64) -> Bool { node.acceptPeer(NodeID(peer)) }
 
-    @Test mutating func `who was away follows a leader that came meanwhile`() {
+    @Test mutating func `a node that was offline follows a leader that joined in the meantime`() {
         node.step(heartbeat(from: NodeID(4)), at: .zero, wall: WallTime(milliseconds: 1))
         #expect(node.replica.raft.leader == nil)
         #expect(meets(4))
@@ -67,7 +67,7 @@ import Wire
                 && node.links.map(\.id) == [NodeID(2), NodeID(3), NodeID(4)])
     }
 
-    @Test mutating func `who was removed is a stranger for good, also when it is forgotten`() {
+    @Test mutating func `a removed member is rejected as a peer once it has left the configuration`() {
         let gone = MemberSpec { ($0.name, $0.role) = ("n3", .leaver) }
         node = Self.node(state([gone]))
         #expect(meets(3), "it still decides with the others")

@@ -34,7 +34,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         trail.records(query, after: index, limit: limit).records.map(\.id.number)
     }
 
-    @Test func `keeps so many of each kind, and refusals push no change out`() {
+    @Test func `each record kind has its own cap, so rejections never evict changes`() {
         trail.record(record("/kv/a"))
         for number in 0..<6_000 {
             var record = record("/kv/a", .permissionDenied)
@@ -47,7 +47,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(trail.newest(AuditQuery(), limit: 1_000_000).count == 5_001)
     }
 
-    @Test func `counts refusals to one address once they are many within a second`() {
+    @Test func `a burst of rejections from one address is collapsed into a count`() {
         func refuse(_ count: Int, at milliseconds: Int64, _ address: String = "a") {
             for _ in 0..<count {
                 var record = record("/kv/a", .rateLimited)
@@ -68,7 +68,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(trail.lastPosition == 26 + 20 + 1 + 1)
     }
 
-    @Test func `keeps so many bytes`() {
+    @Test func `retained records are limited in total bytes`() {
         let long = "/kv/" + String(repeating: "k", count: 4_096)
         for _ in 0..<1_000 { trail.record(record(long)) }
         let kept = trail.newest(AuditQuery(), limit: .max)
@@ -76,7 +76,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(kept.last?.id.number == 1_000)
     }
 
-    @Test func `tells both kinds in their order, of everybody or of one`() {
+    @Test func `changes and rejections are listed in order and can be filtered by user`() {
         for (user, problem) in [
             ("zoe", nil), ("max", .permissionDenied), ("max", nil), ("zoe", .rateLimited),
         ]
@@ -92,7 +92,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(trail.newest(AuditQuery(user: "max"), limit: 1).map(\.id.number) == [3])
     }
 
-    @Test func `is followed without a gap`() {
+    @Test func `a follower of the audit stream receives every record`() {
         for _ in 0..<100 { trail.record(record("/kv/a")) }
         let source = LogSource(trail, AuditQuery(), after: (0, true), .lines, api)
         #expect(source.next(limit: .max).count == 64)
@@ -116,7 +116,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         return try text.split(separator: 10).map { try JSONValue(parsing: Array($0)) }
     }
 
-    @Test func `goes on behind half a line, and belongs to one process`() throws {
+    @Test func `appending resumes after a partial line, and the file is locked exclusively`() throws {
         let old = try Files.open(path, .create)
         try old.write(Array("{\"half".utf8), at: 0)
         let file = try AuditFile(AuditLog(path: path), api) { _ in }
@@ -128,7 +128,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(file.lost == 0)
     }
 
-    @Test func `begins anew at its size, and keeps some of the older ones`() throws {
+    @Test func `the file rotates at its size limit and keeps a bounded number of old files`() throws {
         let file = try AuditFile(AuditLog(path: path, maxBytes: 1_000, maxRotatedFiles: 2), api) { _ in }
         for number in 0..<40 {
             file.post([record("/kv/k\(number)")])
@@ -145,7 +145,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         }
     }
 
-    @Test func `counts its size anew after it was truncated or renamed`() throws {
+    @Test func `the size is recounted after the file is truncated or renamed externally`() throws {
         let file = try AuditFile(AuditLog(path: path, maxBytes: 1_000), api) { _ in }
         for number in 0..<40 {
             file.post([record("/kv/k\(number)")])
@@ -157,7 +157,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(try Files.list(directory.path) == ["audit.old"] && file.lost == 0)
     }
 
-    @Test func `stays with the renamed file while the new one cannot be opened`() throws {
+    @Test func `writes go to the renamed file while the new one cannot be opened`() throws {
         let file = try AuditFile(AuditLog(path: path), api) { _ in }
         try Files.rename(path, to: path + ".old")
         try Files.createDirectory(path)
@@ -166,7 +166,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(try lines(path + ".old").map { $0["name"]?.string } == ["a"] && file.lost == 0)
     }
 
-    @Test func `says how much is missing when it could not be written`() throws {
+    @Test func `the number of records lost to write failures is logged on recovery`() throws {
         let index = directory.path + "/away"
         try Files.createDirectory(index)
         let box = Reported()
@@ -183,7 +183,7 @@ private func record(_ path: String, by user: String = "zoe", _ problem: ProblemC
         #expect(box.texts.count == 2 && box.texts[0].contains("No such file"))
     }
 
-    @Test func `is no folder, and no pipe`() throws {
+    @Test func `a directory or FIFO is rejected as the audit file`() throws {
         #expect(throws: StartError.self) { try AuditFile(AuditLog(path: directory.path), api) { _ in } }
         #expect(mkfifo(path, 0o600) == 0)
         #expect(throws: StartError.self) { try AuditFile(AuditLog(path: path), api) { _ in } }

@@ -25,20 +25,20 @@ import Testing
         }
     }
 
-    @Test func `a copy without users is served once no leader has appeared, however short the timeout`() {
+    @Test func `a replica without users serves once the grace period passes with no leader`() {
         let early = situation(second: 1)
         #expect(restarted.decide(isNodeStatus: false, timeout: timeout, early) == .wait(.seconds(1)))
         #expect(restarted.decide(isNodeStatus: false, timeout: nil, early) == .reject)
         #expect(restarted.decide(isNodeStatus: false, timeout: timeout, situation()) == .serve)
     }
 
-    @Test func `but not while the node catches up, or if it has lost data`() {
+    @Test func `a replica without users rejects requests while catching up or after data loss`() {
         for situation in [situation(hasLeader: true), situation(applied: 8), situation(hasLostData: true)] {
             #expect(restarted.decide(isNodeStatus: false, timeout: nil, situation) == .reject)
         }
     }
 
-    @Test func `status requests are never rejected, and wait only for a leader that is known`() {
+    @Test func `status requests are never rejected and wait only if a leader is known`() {
         let (readiness, led) = (AuthReadiness(), situation(hasLeader: true))
         #expect(readiness.decide(isNodeStatus: true, timeout: timeout, situation()) == .serve)
         #expect(readiness.decide(isNodeStatus: true, timeout: timeout, led) == .wait(.seconds(1)))

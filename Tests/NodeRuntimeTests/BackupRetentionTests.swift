@@ -76,7 +76,7 @@ private final class MemoryDestination: BackupDestination {
         return failure
     }
 
-    @Test func `names are read as they were written, and nothing else is`() throws {
+    @Test func `backup file names round-trip, and other names are rejected`() throws {
         for text in [
             "2026-12-24T100000.5-6.n1.west.changes", "2026-12-24T100000.5-1.00000000000000ab.parley",
             "2026-12-24T100000.00000000000000ab.5-1.n1.parley",
@@ -95,7 +95,7 @@ private final class MemoryDestination: BackupDestination {
         }
     }
 
-    @Test func `a data directory keeps its number until its data are replaced`() throws {
+    @Test func `a data directory keeps its writer ID until its data is replaced`() throws {
         let number = BackupOwner.writer(of: directory.path, salt: 1)
         #expect(BackupOwner.writer(of: directory.path, salt: 1) == number)
         #expect(BackupOwner.writer(of: directory.path, salt: 2) != number)
@@ -103,25 +103,25 @@ private final class MemoryDestination: BackupDestination {
         #expect(BackupOwner.writer(of: directory.path, salt: 1) != number)
     }
 
-    @Test func `the newest backups stay, with the changes after the oldest of them`() {
+    @Test func `retention keeps the newest full backups and the incrementals after the oldest`() {
         let old = [full(10, at: 0), changes(11, 20, at: 9)]
         let kept = [full(20, at: 10), changes(19, 25, at: 11), full(30, at: 20), full(40, at: 30)]
         #expect(retention.expired(kept + old, at: minute(30)) == old)
         #expect(retention.expired(kept, at: minute(9_000)).isEmpty)
     }
 
-    @Test func `extra backups do not shorten the time span`() {
+    @Test func `extra backups do not shorten the retention period`() {
         let files = [full(1, at: 0), full(2, at: 10)] + (3...12).map { full($0, at: 18 + Int($0)) }
         #expect(retention.expired(files, at: minute(29)).isEmpty)
         #expect(retention.expired(files, at: minute(30)) == [files[0]])
     }
 
-    @Test func `files from the future neither push out new ones nor are deleted`() {
+    @Test func `future-dated files are not deleted and do not displace new backups`() {
         let future = [full(1, at: 900), full(2, at: 910), full(3, at: 920), changes(2, 3, at: 915)]
         #expect(retention.expired(future + [full(4, at: 30)], at: minute(30)).isEmpty)
     }
 
-    @Test func `only this node's files of this history are deleted`() throws {
+    @Test func `retention deletes only this node's files from the current history`() throws {
         let destination = try BackupDirectory("\(directory.path)/kept")
         let untagged = BackupFileName(time: minute(0), tag: nil, .full(index: 1, term: 1), node: "n1")
         let recent = BackupFileName(time: minute(90), tag: nil, .full(index: 2, term: 1), node: "n1")
@@ -143,7 +143,7 @@ private final class MemoryDestination: BackupDestination {
         #expect(try Set(destination.list()) == Set(staying + [full(100, at: 100).text]))
     }
 
-    @Test func `a damaged snapshot leaves nothing and replaces nothing`() throws {
+    @Test func `backing up a corrupt snapshot writes no file and deletes none`() throws {
         let destination = try BackupDirectory("\(directory.path)/kept")
         _ = try Files.open("\(directory.path)/kept/\(full(1, at: 0).text)", .create)
         #expect(throws: CheckpointError.self) { try copy(to: destination, isDamaged: true) }
@@ -159,7 +159,7 @@ private final class MemoryDestination: BackupDestination {
     }
 
     @Test(arguments: [(85, false), (70, true)])
-    func `a full destination gives up only what is outside the time span`(newest: Int, fits: Bool) {
+    func `a full destination deletes only backups outside the retention period`(newest: Int, fits: Bool) {
         let destination = MemoryDestination()
         destination.sizes = [full(1, at: 0).text: 500_000, full(2, at: newest).text: 500_000]
         destination.capacity = 1_000_000
@@ -168,7 +168,7 @@ private final class MemoryDestination: BackupDestination {
         #expect(Set(destination.list()) == [full(2, at: newest).text, other.text])
     }
 
-    @Test func `changes leave space for the next full backup`() throws {
+    @Test func `incremental backups leave space for the next full backup`() throws {
         let destination = MemoryDestination()
         destination.capacity = 2_000
         let file = IncrementalFile(

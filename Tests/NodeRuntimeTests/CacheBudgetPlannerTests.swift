@@ -25,7 +25,7 @@ import Testing
         }
     }
 
-    @Test func `the smallest limit counts, once the level is agreed`() {
+    @Test func `the smallest memory limit becomes the budget once the format level is agreed`() {
         var leader = Leader()
         leader.planner.record(limit: "\(128 << 20)", of: NodeID(2))
         leader.planner.record(limit: "-5", of: NodeID(3))
@@ -49,7 +49,7 @@ import Testing
         #expect(leader.look(peers: []) == 512)
     }
 
-    @Test func `a state that has shrunk may grow again, though no memory went back to the kernel`() {
+    @Test func `a shrunken state may grow again even if no memory was returned to the kernel`() {
         var watch = ResourceMonitor(budget: MemoryBudget(limit: 256 << 20))
         (watch.used, watch.peakState) = (watch.budget.full, 180 << 20)
         #expect(
@@ -58,14 +58,14 @@ import Testing
         #expect(watch.localAllowance(state: 90 << 20) == 0)
     }
 
-    @Test func `a node with much memory admits no burst that a smaller member can't hold`() {
+    @Test func `write bursts are limited by the smallest member's memory, not the local node's`() {
         let watch = ResourceMonitor(budget: MemoryBudget(limit: 8 << 30))
         #expect(
             (1 << 20..<28 << 20).contains(watch.clusterAllowance(state: 100 << 20, smallestLimit: 128 << 20)))
         #expect(watch.clusterAllowance(state: 100 << 20, smallestLimit: 0) == .max)
     }
 
-    @Test func `the reserve is that of the member with the least`() {
+    @Test func `the memory reserve is that of the member with the least headroom`() {
         var watch = ResourceMonitor(budget: MemoryBudget(limit: 1 << 30))
         #expect(watch.memoryReserve > 200 << 20)
         watch.recordReport(

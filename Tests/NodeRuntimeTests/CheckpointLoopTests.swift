@@ -89,7 +89,7 @@ import WAL
         if case .failure(let rejected) = result { rejected.reason } else { "it was installed" }
     }
 
-    @Test func `a frozen state is written, served in parts, and received as the same state`() throws {
+    @Test func `a checkpoint is written, served in parts and received as the same state`() throws {
         let leader = try CheckpointRunner()
         let state = keyspace(4_000, valueBytes: 200)
         let written = try write(state, with: leader)
@@ -109,7 +109,7 @@ import WAL
         #expect(try fetch(4_000, from: follower, step: 1 << 20) == bytes)
     }
 
-    @Test func `parts beyond the end are empty, and of checkpoints that are gone there are none`() throws {
+    @Test func `a read past the end is empty, and a missing checkpoint returns nil`() throws {
         let runner = try CheckpointRunner()
         let written = try write(keyspace(10), with: runner)
         let end = UInt64(written.bytes)
@@ -122,8 +122,7 @@ import WAL
         #expect(try part(.max, 0, 100, of: runner) == nil)
     }
 
-    @Test func `the log may be cut below the oldest of two checkpoints, and not for the sake of one`() throws
-    {
+    @Test func `the log is truncated only below the older of two checkpoints`() throws {
         let runner = try CheckpointRunner()
         #expect(try write(keyspace(10), with: runner).cutBelow == .zero)
         #expect(try write(keyspace(20), with: runner).cutBelow == LogIndex(11))
@@ -153,7 +152,7 @@ import WAL
         }
     }
 
-    @Test func `a checkpoint that went bad on disk is not served before it was written anew`() throws {
+    @Test func `a checkpoint corrupted on disk is not served until it is rewritten`() throws {
         let runner = try CheckpointRunner()
         _ = try write(keyspace(10), with: runner)
         _ = try write(keyspace(20), with: runner)
@@ -166,7 +165,7 @@ import WAL
         #expect(try fetch(20, from: runner, step: 100) == sound)
     }
 
-    @Test func `a damaged checkpoint goes when a newer one is there, and the older sound one stays`() throws {
+    @Test func `a new checkpoint replaces the corrupt one and keeps the older valid one`() throws {
         let runner = try CheckpointRunner()
         _ = try write(keyspace(10), with: runner)
         _ = try write(keyspace(20), with: runner)
@@ -177,7 +176,7 @@ import WAL
         #expect(try part(20, 0, 10, of: runner) == nil)
     }
 
-    @Test func `a damaged snapshot is refused, wherever the damage is`() throws {
+    @Test func `a corrupt snapshot is rejected wherever the corruption is`() throws {
         let leader = try CheckpointRunner()
         let written = try write(keyspace(300), with: leader)
         let bytes = try fetch(300, from: leader, step: 1 << 20)
@@ -201,7 +200,7 @@ import WAL
             try receive([bytes], as: written.reference, by: follower).get().digest == keyspace(300).digest)
     }
 
-    @Test func `a snapshot that is not the promised one is refused`() throws {
+    @Test func `a snapshot that differs from the announced one is rejected`() throws {
         let leader = try CheckpointRunner()
         _ = try write(keyspace(50), with: leader)
         let bytes = try fetch(50, from: leader, step: 1 << 20)
@@ -218,7 +217,7 @@ import WAL
         #expect(try follower.store.list().isEmpty && stranger.store.list().isEmpty)
     }
 
-    @Test func `a gap ends it, and what comes afterwards is ignored`() throws {
+    @Test func `a gap aborts a snapshot transfer, and later parts are ignored`() throws {
         let leader = try CheckpointRunner()
         _ = try write(keyspace(50), with: leader)
         let bytes = try fetch(50, from: leader, step: 1 << 20)
@@ -231,7 +230,7 @@ import WAL
         #expect(try part(50, 0, 10, of: follower) == nil)
     }
 
-    @Test func `another snapshot takes the place of one that is coming in`() throws {
+    @Test func `a new snapshot transfer replaces the one in progress`() throws {
         let leader = try CheckpointRunner()
         _ = try write(keyspace(50), with: leader)
         let old = try fetch(50, from: leader, step: 1 << 20)
@@ -248,7 +247,7 @@ import WAL
         #expect(try follower.store.list().map(\.position.index) == [LogIndex(60)])
     }
 
-    @Test func `a checkpoint that can't be written is reported, and a later one is`() throws {
+    @Test func `a failed checkpoint write is reported, and a later write succeeds`() throws {
         let runner = try CheckpointRunner()
         let blocked = "\(runner.directory.path)/own.tmp"
         try Files.createDirectory(blocked)

@@ -10,7 +10,7 @@ import Testing
         var first: String?
     }
 
-    @Test func `every peer is found, and a report that was not taken is repeated`() throws {
+    @Test func `every peer is resolved, and an unaccepted report is repeated`() throws {
         let found = try Mailbox<Found>(capacity: 2)
         let descriptors = ["127.0.0.1:1", "localhost:2", "nobody.invalid:3"]
         let peers = descriptors.enumerated().map { index, host in

@@ -4,7 +4,7 @@ import Testing
 
 @Suite struct DescriptorBudgetTests {
     @Test(arguments: [(12_000, 12_224, 12_000), (12_000, 1024, 800), (200, 1024, 200), (12_000, 100, 16)])
-    func `clients leave descriptors to the node and to its peers`(
+    func `the client connection limit reserves descriptors for the node and its peers`(
         wanted: Int, descriptors: Int, clients: Int
     ) {
         #expect(DescriptorBudget(clients: wanted, descriptors: descriptors).clientConnections == clients)

@@ -16,7 +16,7 @@ import WAL
         try WriteAheadLog(disk: PosixDisk(), directory: directory.path, identity: identity, limits: smallLog)
     }
 
-    @Test func `what is persisted is reported in order, with the messages that it carried`() throws {
+    @Test func `persisted batches are reported in order with their attached messages`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         for sequence in 1...100 as ClosedRange<UInt64> {
             let entries = (0..<3).map { entry(3 * sequence - 2 + $0) }
@@ -52,7 +52,7 @@ import WAL
         #expect(entries == (1...300).map { entry($0) })
     }
 
-    @Test func `what comes during a sync is one group`() throws {
+    @Test func `writes that arrive during a sync are committed as one group`() throws {
         let disk = FaultyDisk()
         let runner = try DiskRunner(try newLog(in: directory, on: disk))
         disk.set { $0.stalls = true }
@@ -81,7 +81,7 @@ import WAL
         #expect(sequences == [1, 50])
     }
 
-    @Test func `entries are read back, as many as were asked for and as fit`() throws {
+    @Test func `a log read returns the requested entries up to the byte limit`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         // More than the 16 KiB of one segment.
         for sequence in 1...40 as ClosedRange<UInt64> {
@@ -113,7 +113,7 @@ import WAL
         #expect(shown == [entry(400)])
     }
 
-    @Test func `a read sees what was to be written with it, and replaced entries are gone`() throws {
+    @Test func `a read sees earlier queued writes and not the entries they replaced`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         runner.post(.persist(Persist(sequence: 1, entries: (1...5).map { entry($0) })))
         runner.post(.persist(Persist(sequence: 2, entries: (4...6).map { entry($0, term: 2) })))
@@ -124,7 +124,7 @@ import WAL
         #expect(shown == (1...3).map { entry($0) } + (4...6).map { entry($0, term: 2) })
     }
 
-    @Test func `a cut keeps what is above it`() throws {
+    @Test func `log compaction keeps the entries from the given index on`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         let state = HardState(term: Term(1), vote: nil, commit: LogIndex(600))
         try runner.persist(1, (1...600).map { entry($0) }, hardState: state)
@@ -155,7 +155,7 @@ import WAL
         #expect(log.terms.firstIndex == first && log.terms.lastIndex == LogIndex(600))
     }
 
-    @Test func `the log begins anew after a snapshot`() throws {
+    @Test func `installing a snapshot resets the log`() throws {
         let runner = try DiskRunner(try newLog(in: directory, on: PosixDisk()))
         try runner.persist(1, (1...10).map { entry($0) })
         let state = HardState(term: Term(3), vote: nil, commit: LogIndex(50))
@@ -175,7 +175,7 @@ import WAL
         #expect(log.hardState == state)
     }
 
-    @Test func `a full disk is waited out, and nothing is acknowledged meanwhile`() throws {
+    @Test func `a write waits for space on a full disk, and nothing is acknowledged meanwhile`() throws {
         let disk = FaultyDisk()
         let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
@@ -225,7 +225,7 @@ import WAL
         #expect(try reopened().terms.lastIndex == LogIndex(1))
     }
 
-    @Test func `a full disk is waited out before the log begins anew, too`() throws {
+    @Test func `a log reset also waits for space on a full disk`() throws {
         let disk = FaultyDisk()
         let runner = try DiskRunner(try newLog(in: directory, on: disk))
         try runner.persist(1, [entry(1)])
@@ -274,7 +274,7 @@ import WAL
         runner.stop()
     }
 
-    @Test func `a report waits for room in a full mailbox`() throws {
+    @Test func `a report waits for space in a full mailbox`() throws {
         let reports = try Reports(capacity: 1)
         let sender = try startThread(named: "sender", owning: reports.mailbox) { mailbox in
             for number in 1...100 as ClosedRange<UInt64> {

@@ -16,7 +16,7 @@ import Testing
                 members: [("a", "http://h:1"), ("b", "http://h:2"), ("c", "http://h:3")]))
     }
 
-    @Test func `changes are known by the batches that tell of them, which no link uses`() {
+    @Test func `a fault change is tracked by batch IDs that do not collide with link batches`() {
         let control = FaultControl()
         let plan = HTTPAPI(
             settings: .init(nodeName: "a", advertisedURL: "http://h:1", clusterName: "c", version: "1"))
@@ -39,14 +39,14 @@ import Testing
         #expect(control.change(of: two + 1) == nil)
     }
 
-    @Test func `ids are the node's name and a number`() {
+    @Test func `a fault ID is the node's name and a sequence number`() {
         let control = FaultControl()
         let ids = [control.nextID("a"), control.nextID("a")]
         #expect(ids == ["a-1", "a-2"])
         #expect(control.deadline == .never)
     }
 
-    @Test func `something is to be done when a fault ends, or when what was held arrives`() throws {
+    @Test func `the deadline is the earliest fault expiry or delayed delivery`() throws {
         let control = FaultControl()
         let fault = Fault(id: "z", kind: .pause(NodeID(1)), expires: .milliseconds(500))
         try control.table.set(fault, at: .zero)
@@ -56,7 +56,7 @@ import Testing
         #expect(control.deadline == .milliseconds(20))
     }
 
-    @Test func `the log tells faults in few words`() {
+    @Test func `faults have short descriptions for the log`() {
         let (a, b, c) = (NodeID(1), NodeID(2), NodeID(3))
         var block = LinkEffect()
         block.blocks = true

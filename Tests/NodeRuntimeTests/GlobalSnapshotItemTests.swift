@@ -8,7 +8,7 @@ import Testing
 
 @testable import NodeRuntime
 
-@Suite struct `What goes over links to inboxes, and into snapshots` {
+@Suite struct `Encoding of inbox messages and global snapshot items` {
     private let cuts = [
         GlobalSnapshotID(origin: NodeID(1), number: 1 << 50), GlobalSnapshotID(origin: NodeID(3), number: 7),
     ]
@@ -22,7 +22,7 @@ import Testing
         return StampedMessage(note, stamp, after: cuts)
     }
 
-    @Test func `a message comes as it was sent`() throws {
+    @Test func `a stamped message round-trips, and a truncated one is rejected`() throws {
         let sent = words(3)
         let came = try #require(StampedMessage(sent.encoded()))
         #expect(came.message == sent.message && came.stamp == sent.stamp && came.snapshots == cuts)
@@ -31,7 +31,7 @@ import Testing
         for length in 0..<50 { #expect(StampedMessage(Array(sent.encoded().prefix(length))) == nil) }
     }
 
-    @Test func `the vector clock gives way to what is said`() throws {
+    @Test func `the vector clock is dropped when the message would exceed the size limit`() throws {
         let sent = words(100)
         let bytes = sent.encoded(within: sent.encoded().count - 1)
         let came = try #require(StampedMessage(bytes))
@@ -39,7 +39,7 @@ import Testing
         #expect(sent.encoded(within: sent.encoded().count) == sent.encoded())
     }
 
-    @Test func `a logged message bears its clocks and snapshots, as long as they are short`() {
+    @Test func `a logged message's context round-trips and drops an oversized vector clock`() {
         let letter = GlobalSnapshotStamp(node: NodeID(2), process: 1 << 50, snapshots: cuts)
         let sent = LoggedContext(words(0).stamp, letter)
         let came = LoggedContext(sent.encoded())
@@ -53,7 +53,7 @@ import Testing
         #expect(shorter.stamp.vector == nil && shorter.stamp.lamport == 5 && shorter.marker == letter)
     }
 
-    @Test func `items come out of the pieces that they were packed into`() throws {
+    @Test func `snapshot items round-trip through chunks`() throws {
         var pieces = GlobalSnapshotChunker(maxBytes: 1 << 20)
         let state = ParticipantState(
             json: [UInt8](repeating: 49, count: 20_000), time: WallTime(milliseconds: 5),

@@ -95,7 +95,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
     }
 
     @Test(arguments: [nil, 1] as [UInt64?])
-    func `a file of changes is read as it was written, or not at all`(writer: UInt64?) throws {
+    func `an incremental file round-trips, and corruption or truncation is detected`(writer: UInt64?) throws {
         let file = try History(label: "a", writer: writer, identity: HistoryID(.max)).file(5...6)
         let bytes = file.encode()
         let read = try IncrementalFile(decoding: bytes)
@@ -122,20 +122,20 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         #expect(try replay(ours, to: 8, isRenamed: isRenamed).contains("2 incremental files"))
     }
 
-    @Test func `a backup that was taken by hand where a file ends is recognised`() throws {
+    @Test func `a manual backup taken at a file boundary is matched to its history`() throws {
         try write(ours, 3...4)
         try write(ours, 5...8)
         #expect(try replay(ours, from: 4, to: 7, isRenamed: true) == "valid")
     }
 
-    @Test func `a backup that was taken by hand is recognised by its last change`() throws {
+    @Test func `a manual backup is matched to its history by its last change`() throws {
         try write(History(label: "other", writer: 2, start: -1), 3...9)
         try write(ours, 3...6)
         try write(ours, 7...9)
         #expect(try replay(ours, from: 4, to: 8, isRenamed: true) == "valid")
     }
 
-    @Test func `files of all nodes of one history complete each other`() throws {
+    @Test func `incremental files from different nodes of one history can be combined`() throws {
         let first = History(label: "ours", writer: 1, identity: HistoryID(9))
         try write(first, 3...4)
         try write(History(label: "ours", writer: 2, identity: HistoryID(9), node: "n2"), 4...8)
@@ -145,7 +145,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         #expect(try replay(ours, to: 7) == "valid")
     }
 
-    @Test func `a copied data directory that went its own way is detected`() throws {
+    @Test func `a copied data directory that diverged is detected`() throws {
         try write(ours, 3...4)
         try write(History(label: "fork", writer: 1, start: 10), 5...6)
         #expect(try replay(ours, to: 4) == "valid")
@@ -173,7 +173,7 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         #expect(try replay(old, to: 30).contains("different histories"))
     }
 
-    @Test func `files that an earlier release wrote after a restore are left out`() throws {
+    @Test func `files that an earlier release wrote after a restore are excluded`() throws {
         let (old, restored) = (History(label: "old"), History(label: "restored", term: 2, start: 20))
         try write(old, 3...4)
         var state = restored.state(4)

@@ -15,7 +15,7 @@ import Testing
 
     private func at(_ milliseconds: Int) -> Instant { Instant.zero + .milliseconds(milliseconds) }
 
-    @Test func `what is held is found by its connection, its lease and its time`() {
+    @Test func `a hold can be looked up by connection, lease and due time`() {
         var holds = LeaseHolds()
         holds[handle(2)] = hold("a", renewAt: 30, safeUntil: 90)
         holds[handle(1)] = hold("a", renewAt: 60, safeUntil: 20)
@@ -34,7 +34,8 @@ import Testing
         #expect(holds.nextDue() == .never)
     }
 
-    @Test(arguments: 1...4) func `it agrees with a list`(seed: UInt64) {
+    @Test(arguments: 1...4) func `LeaseHolds matches a reference model under random operations`(seed: UInt64)
+    {
         var random = SeededRandom(seed: seed)
         var (holds, list): (LeaseHolds, [RequestHandle: LeaseHold]) = (LeaseHolds(), [:])
         var now = 0

@@ -4,7 +4,7 @@ import Testing
 @testable import NodeRuntime
 
 @Suite struct MemberLevelsTests {
-    @Test func `the least that anybody reads is what all read, once all are known`() {
+    @Test func `the common format level is the minimum, once every member has reported`() {
         var levels = MemberLevels(own: FormatLevel(3), peers: 2)
         #expect(levels.common == nil)
         levels.record("4", of: 0)
@@ -19,13 +19,13 @@ import Testing
     }
 
     @Test(arguments: [nil, "", "two", "-1", "65536"])
-    func `who says nothing that makes sense reads what the first releases read`(said announcement: String?) {
+    func `a missing or invalid announcement counts as the first format level`(said announcement: String?) {
         var levels = MemberLevels(own: .newest, peers: 1)
         levels.record(announcement, of: 0)
         #expect(levels.common == .first)
     }
 
-    @Test func `a node alone needs nobody`() {
+    @Test func `a single node's common format level is its own`() {
         #expect(MemberLevels(own: .newest, peers: 0).common == .newest)
     }
 }

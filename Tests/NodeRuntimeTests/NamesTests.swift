@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `looks for a member that is not reached where it says that it is, and back again`() throws {
+    @Test func `an unreachable member is tried alternately at its announced and listed URLs`() throws {
         var memberList = try memberList(three)
         let (b, now) = (NodeID(2), Instant.zero + .seconds(9))
         #expect(memberList.switchURL(b, at: now) == nil)
@@ -47,7 +47,7 @@ import Testing
         #expect(memberList.switchURL(NodeID(3), at: now) == nil)
     }
 
-    @Test func `follows the members that were agreed upon, and where they are`() throws {
+    @Test func `the list follows the agreed membership and its URLs`() throws {
         var memberList = try memberList(three)
         var agreed = memberList.members.map { ClusterMember(id: $0.id, name: $0.name, url: $0.url) }
         #expect(memberList.update(agreed).isEmpty)
@@ -59,7 +59,7 @@ import Testing
         #expect(memberList.member(named: "d")?.url == "http://h4:4")
     }
 
-    @Test func `numbers the members by name, whatever the order of the list`() throws {
+    @Test func `member IDs are assigned in name order, regardless of list order`() throws {
         let memberList = try memberList(three, own: "b")
         #expect(memberList.members.map(\.name) == ["a", "b", "c"])
         #expect(memberList.members.map(\.id) == [NodeID(1), NodeID(2), NodeID(3)])
@@ -72,7 +72,7 @@ import Testing
         #expect(memberList.member(NodeID(4)) == nil && memberList.member(named: "d") == nil)
     }
 
-    @Test func `makes the cluster's identity of its name and its members' names alone`() throws {
+    @Test func `the cluster ID depends only on the cluster name and the member names`() throws {
         let known = try memberList(three).cluster
         #expect(try memberList(three.reversed(), own: "c").cluster == known)
         let moved = three.map { (name: $0.name, url: "http://other-\($0.name):9") }
@@ -82,7 +82,7 @@ import Testing
         #expect(try memberList(three + [(name: "d", url: "http://h4:4")]).cluster != known)
     }
 
-    @Test func `clients are told what a member advertises, and peers go by the list`() throws {
+    @Test func `clients get a member's advertised URL, and peers use the listed one`() throws {
         var memberList = try memberList(three)
         memberList.advertise("https://api.example/a", for: NodeID(2))
         memberList.advertise("http://[::1]:3", for: NodeID(3))
@@ -103,7 +103,7 @@ import Testing
         #expect(try MemberList(configuration).localMember.clientURL == "http://outside:80")
     }
 
-    @Test func `refuses lists that make no cluster`() {
+    @Test func `a list that is empty, lacks the local node or has duplicates is rejected`() {
         #expect(rejection([]) == "the cluster has no members")
         #expect(rejection(three, own: "x") == "node 'x' is not a member of the cluster (a, b, c)")
         #expect(rejection(three + [(name: "b", url: "http://h9:9")]) == "the cluster names 'b' twice")
@@ -113,7 +113,7 @@ import Testing
     }
 
     @Test(arguments: ["", "a b", "a/b", "ä", "a\n", String(repeating: "x", count: 65)])
-    func `refuses names that would not fit in a URL`(name: String) {
+    func `a member name that is not URL-safe or is too long is rejected`(name: String) {
         #expect(rejection([(name: name, url: "http://h:1")], own: name).contains("is not a valid name"))
     }
 
@@ -122,14 +122,14 @@ import Testing
         "http://h:1/path", "http://h:1?x", "http://user@h:1", "http://h h:1", "http://h\n:1", "http://hé:1",
         "http://h:", "ftp://h:1",
     ])
-    func `refuses URLs that peers could not use`(url: String) {
+    func `an invalid peer URL is rejected`(url: String) {
         #expect(rejection([(name: "a", url: url)]).contains("is not a URL of the form"))
     }
 
     @Test(arguments: [
         "http://h:1", "https://h:1", "http://h:65535//", "http://127.0.0.1:80", "http://a-b.example:7070",
     ])
-    func `takes URLs that name a host and a port`(url: String) {
+    func `a peer URL with a host and a port is accepted`(url: String) {
         #expect(rejection([(name: "a", url: url)]) == "accepted")
     }
 }
@@ -141,7 +141,9 @@ import Testing
             ("bytes=0-99999999999", 0, 4 << 20), ("bytes=10-18446744073709551615", 10, 4 << 20),
             ("bytes=0-18446744073709551615", 0, 4 << 20), ("bytes=18446744073709551615-", .max, 4 << 20),
         ] as [(String, UInt64, UInt64)])
-    func `reads one range, no longer than the limit`(field: String, first: UInt64, count: UInt64) throws {
+    func `a single byte range is parsed and capped at the limit`(field: String, first: UInt64, count: UInt64)
+        throws
+    {
         let range = try #require(ByteRange(field))
         #expect(range.first == first && range.count == count)
     }
@@ -151,13 +153,15 @@ import Testing
         "bytes=0-1 ", "bytes=a-b", "bytes=+1-2", "bytes=1-+2", "items=0-1", "bytes=18446744073709551616-",
         "-",
     ])
-    func `refuses everything else`(field: String) { #expect(ByteRange(field) == nil) }
+    func `malformed, suffix and multiple byte ranges are rejected`(field: String) {
+        #expect(ByteRange(field) == nil)
+    }
 
-    @Test func `refuses a request without one`() { #expect(ByteRange(nil) == nil) }
+    @Test func `a missing Range header yields no range`() { #expect(ByteRange(nil) == nil) }
 }
 
 @Suite struct RequestIDTests {
-    @Test func `no two are the same, on one node or on several, even if their clocks stand still`() {
+    @Test func `request IDs are unique across nodes even when the clock does not advance`() {
         var random = SeededRandom(seed: 1)
         var seen: Set<RequestID> = []
         for _ in 0..<20 {
@@ -167,7 +171,7 @@ import Testing
         #expect(seen.count == 100_000)
     }
 
-    @Test func `later ones sort after earlier ones`() {
+    @Test func `later request IDs sort after earlier ones`() {
         var ids = RequestIDGenerator(seed: .max)
         var last = ids.next(at: WallTime(milliseconds: 1))
         for time in 2...100 as ClosedRange<Int64> {
@@ -179,7 +183,7 @@ import Testing
 }
 
 @Suite struct RequestTableTests {
-    @Test func `each request is found once, by a token that no other had`() {
+    @Test func `each pending request gets a unique token and can be removed once`() {
         var table = RequestTable()
         let importing = { (slot: UInt32) -> PendingRequest in
             .importing(
@@ -237,7 +241,7 @@ import Testing
 
     private func numbers(_ messages: [Inbox.Message]) -> [UInt64] { messages.map(\.content.id.low) }
 
-    @Test func `messages stay in the order in which they came, until they are taken out`() {
+    @Test func `inbox messages stay in arrival order until they are removed`() {
         var inbox = filled(6)
         #expect(numbers(inbox.first(4, channel: nil)) == [1, 2, 3, 4])
         #expect(numbers(inbox.first(9, channel: "even")) == [2, 4, 6])
@@ -250,7 +254,7 @@ import Testing
         #expect(numbers(inbox.first(9, channel: nil)) == [5, 6])
     }
 
-    @Test func `who has read up to a message is given those after it`() {
+    @Test func `reading after a position returns only later messages`() {
         var inbox = filled(6)
         #expect(numbers(inbox.first(9, channel: nil, after: 4)) == [5, 6])
         #expect(numbers(inbox.first(1, channel: "even", after: 2)) == [4])
@@ -260,14 +264,14 @@ import Testing
         #expect(inbox.first(9, channel: nil, after: 7).isEmpty)
     }
 
-    @Test func `what comes again is marked while the first one is there`() {
+    @Test func `a redelivered message is marked as a duplicate while the original is present`() {
         var inbox = filled(1)
         inbox.put(note(1), Stamp(), from: nil, mayRepeat: true, at: WallTime(milliseconds: 0))
         inbox.put(note(2), Stamp(), from: nil, mayRepeat: true, at: WallTime(milliseconds: 0))
         #expect(inbox.messages.map(\.isDuplicate) == [false, true, false])
     }
 
-    @Test func `it is counted how often a message was shown`() {
+    @Test func `delivery attempts are counted per message and inbox`() {
         let inboxes = Inboxes(localName: "n1")
         let ids = (1...2).map { RequestID(high: 5, low: $0) }
         #expect(inboxes.recordAttempts(ids, of: "a", consumes: true) == [1, 1])
@@ -295,7 +299,7 @@ import Testing
         return inboxes.put(note, into: name, at: WallTime(milliseconds: 0))
     }
 
-    @Test func `a full inbox refuses what comes, until something is taken out`() {
+    @Test func `a full inbox rejects messages until one is removed`() {
         let inboxes = Inboxes(localName: "n1")
         for number in 1...UInt64(Inbox.limit) { #expect(put(number, into: inboxes)) }
         #expect(!put(777_777, into: inboxes))
@@ -306,7 +310,7 @@ import Testing
         #expect(inboxes.dropped == 0)
     }
 
-    @Test func `what is said to all makes the oldest such message give way, and no other`() {
+    @Test func `a broadcast to a full inbox evicts only the oldest broadcast`() {
         let inboxes = Inboxes(localName: "n1")
         #expect(put(1, into: inboxes, "n1", to: "n1"))
         #expect(put(2, into: inboxes, "n1", to: ""))
@@ -316,7 +320,7 @@ import Testing
         #expect(inboxes["n1"].messages.last?.content.id.low == 777_777 && inboxes.dropped == 1)
     }
 
-    @Test func `an inbox holds so many bytes, and so do all together`() {
+    @Test func `byte limits apply to each inbox and to all inboxes together`() {
         let inboxes = Inboxes(localName: "n1")
         let (limit, half) = (Inbox.byteLimit, Inbox.byteLimit / 2 - 1_000)
         #expect(!put(1, into: inboxes, bytes: limit))
@@ -336,7 +340,7 @@ import Testing
         #expect(put(1, into: inboxes, "p1", bytes: limit - 1_000))
     }
 
-    @Test func `receipts for many messages go in pieces`() {
+    @Test func `a receipt for many messages is split into bounded chunks`() {
         let ids = (1...200).map { RequestID(high: 1, low: $0) }
         let receipt = Receipt(verdict: .full, inbox: "a", ids: ids)
         let pieces = receipt.encoded(maxBytes: 1_000)

@@ -30,7 +30,7 @@ import Testing
         outbox.record(id(number))?.recipients.map(\.state)
     }
 
-    @Test func `a message is delivered when all its parts are, to each recipient by itself`() {
+    @Test func `a message is delivered to each recipient once all its fragments are acknowledged`() {
         send(1)
         #expect(states(1) == [.sent, .sent])
         outbox.end(1, .acknowledged, to: peers[0], at: wall)
@@ -47,7 +47,7 @@ import Testing
         #expect(states(1) == [.acked, .acked])
     }
 
-    @Test func `a key finds the message that was sent under it, unless nobody took it`() {
+    @Test func `an idempotency key finds its message unless every recipient rejected it`() {
         #expect(outbox.record(under: "k") == nil)
         for number in 1...3 as ClosedRange<UInt64> {
             var record = MessageRecord(
@@ -62,7 +62,7 @@ import Testing
         #expect(outbox.record(under: "k") == nil, "it was forgotten with the message")
     }
 
-    @Test func `what was taken is not lost afterwards, and what is lost is not delivered`() {
+    @Test func `an acked message never becomes lost, and a lost one never becomes delivered`() {
         send(1)
         _ = outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall)
         outbox.end(1, .lost, to: peers[0], at: wall)
@@ -78,7 +78,7 @@ import Testing
             "no message of this node's")
     }
 
-    @Test func `a stubborn message that was taken need not be sent any more`() {
+    @Test func `a stubborn message is no longer resent once it is acked`() {
         send(1, .stubborn, parts: [5])
         #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [5])
         #expect(outbox.recordReceipt(id(1), .removing, in: "n2", of: peers[0], at: wall) == [])
@@ -88,7 +88,7 @@ import Testing
         #expect(outbox.counters[.stubborn] == [.sent: 2, .acked: 1, .expired: 1])
     }
 
-    @Test func `a logged message is acknowledged when it was taken, and else its time is over`() {
+    @Test func `a logged message becomes acked if consumed and expired otherwise`() {
         var record = MessageRecord(
             id: id(1), delivery: .logged, ordering: .total, channel: "c", from: "a",
             sent: WallTime(milliseconds: 0), until: WallTime(milliseconds: 1))
@@ -105,14 +105,14 @@ import Testing
         #expect(outbox.expectedLogged.isEmpty)
     }
 
-    @Test func `the newest are remembered`() {
+    @Test func `the oldest record is evicted when the outbox is full`() {
         for number in 1...UInt64(Outbox.maxRecords + 1) { send(number, parts: []) }
         #expect(outbox.record(id(1)) == nil && outbox.record(id(2)) != nil)
     }
 
     // MARK: Encoding
 
-    @Test func `what is said can be read back`() throws {
+    @Test func `a stamped message round-trips through its encoding`() throws {
         let trace = TraceContext(traceHigh: 1, traceLow: 2, span: 3, isSampled: true, state: "shop=1")
         for (trace, recipient) in [(trace, "n2"), (nil, "")] {
             let note = InboxMessage(
@@ -123,7 +123,7 @@ import Testing
         }
     }
 
-    @Test func `no bytes stop the process`() {
+    @Test func `truncated bytes and out-of-range times are rejected without crashing`() {
         let note = InboxMessage(sender: "a", recipient: "n2", channel: "c", id: id(7), body: [1, 2, 3])
         let whole = StampedMessage(note, Stamp(lamport: 1, hybrid: nil)).encoded()
         for count in 0..<(whole.count - 3) { #expect(StampedMessage(Array(whole.prefix(count))) == nil) }

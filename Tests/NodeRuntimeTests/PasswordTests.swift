@@ -10,7 +10,7 @@ import Testing
     private static func bytes(_ text: String) -> Redacted { Redacted(Array(text.utf8)) }
 
     /// RFC 7914, section 12.
-    @Test func `are hashed as the standard says`() {
+    @Test func `scrypt and SHA-256 match the standard test vectors`() {
         let hash = Crypto.scrypt(
             Array("pleaseletmein".utf8), salt: Array("SodiumChloride".utf8), cost: 14, blocks: 8, lanes: 1,
             count: 64)
@@ -22,7 +22,7 @@ import Testing
                 && !Crypto.constantTimeEquals([1], []))
     }
 
-    @Test func `are recognised by their hashes, whose text says how they are made`() throws {
+    @Test func `a password verifies against its hash, which encodes the scrypt parameters`() throws {
         let made = PasswordLoop.result(
             of: PasswordJob(ticket: 1, password: Self.bytes("correct horse"), storedHash: nil))
         let text = String(decoding: try #require(made.hash).bytes, as: UTF8.self)
@@ -43,11 +43,11 @@ import Testing
         "scrypt:17:16:16:0011223344556677:" + String(repeating: "00", count: 32),
         "scrypt:14:8:5:001122334455667G:" + String(repeating: "00", count: 32),
     ])
-    func `are never checked against what would take for ever, or is no hash`(_ text: String) {
+    func `a malformed or excessively expensive password hash is rejected`(_ text: String) {
         #expect(PasswordHash(text) == nil)
     }
 
-    @Test func `are not checked against a stored hash that takes too much memory`() {
+    @Test func `a stored hash that needs too much memory fails verification with a warning`() {
         var form = PasswordHash(
             salt: [UInt8](repeating: 0, count: 16), hash: [UInt8](repeating: 0, count: 32))
         #expect(!form.isCostly && form.memoryBytes == PasswordHash.maxMemory(within: 64 << 20))
@@ -58,7 +58,7 @@ import Testing
         #expect(!result.succeeded && result.warning?.contains("256 MiB") == true)
     }
 
-    @Test func `that were right are remembered for a minute`() {
+    @Test func `a verified password is cached for one minute`() {
         var known = PasswordCache()
         let (now, form) = (Instant.zero + .seconds(100), Self.bytes("form"))
         func show(_ password: String, _ ticket: UInt64, _ form: Redacted? = form)
@@ -77,7 +77,7 @@ import Testing
         #expect(show("a", 3) == .verified)
     }
 
-    @Test func `that are wrong are taken ten times a minute for a user, and count while they are checked`() {
+    @Test func `a user gets ten failed attempts a minute, counting checks in progress`() {
         var known = PasswordCache()
         var now = Instant.zero + .seconds(100)
         func show(_ number: Int, by user: String = "zoe") -> PasswordCache.AttemptStatus {

@@ -28,7 +28,7 @@ import WAL
         }
     }
 
-    @Test func `new files and directories are the owner's alone`() throws {
+    @Test func `new files and directories are accessible only to the owner`() throws {
         let disk = PosixDisk()
         try disk.createDirectory(directory.path + "/d")
         disk.close(try disk.create(directory.path + "/d/f"))
@@ -42,7 +42,7 @@ import WAL
         #expect(FilePermissions.forDirectory(at: directory.path + "/d/") == 0o750)
     }
 
-    @Test func `the data of an earlier release is closed to others, but not to the group`() throws {
+    @Test func `an earlier release's data loses world access but keeps group access`() throws {
         try createOpen("/", "identity", "log/", "log/1.log", "checkpoints/", "checkpoints/c", "lost+found/")
         chmod(directory.path + "/log", 0o2775)
         #expect(restrictDataDirectory(directory.path) == nil)
@@ -50,13 +50,13 @@ import WAL
         #expect(modes == [0o750, 0o640, 0o2770, 0o640, 0o750, 0o640])
     }
 
-    @Test func `a directory that is shared with other files stays open`() throws {
+    @Test func `a directory shared with unrelated files keeps its permissions`() throws {
         try createOpen("/", "identity", "log/", "index.html")
         #expect(restrictDataDirectory(directory.path) == nil)
         #expect(["", "index.html", "identity", "log"].map(mode) == [0o755, 0o644, 0o640, 0o750])
     }
 
-    @Test func `a directory of something else, or a sticky one, is not changed`() throws {
+    @Test func `an unrelated or sticky directory keeps its permissions`() throws {
         try createOpen("var/", "var/log/", "tmp/")
         chmod(directory.path + "/tmp", 0o1777)
         for name in ["var", "tmp", "missing"] {
@@ -65,7 +65,7 @@ import WAL
         #expect(["var", "var/log", "tmp"].map(mode) == [0o755, 0o755, 0o1777])
     }
 
-    @Test func `scheduled backups of an earlier release are closed to others`() throws {
+    @Test func `an earlier release's scheduled backups lose world access`() throws {
         try createOpen("a.parley", "a.changes", "README")
         try BackupDirectory(directory.path).restrictPermissions()
         #expect(["a.parley", "a.changes", "README"].map(mode) == [0o640, 0o640, 0o644])

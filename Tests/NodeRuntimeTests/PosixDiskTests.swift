@@ -27,7 +27,7 @@ import WAL
         try disk.sync(file)
     }
 
-    @Test func `what is written is read back, from any place`() throws {
+    @Test func `data written at any offset is read back`() throws {
         let file = try disk.create(path("a"))
         defer { disk.close(file) }
         #expect(file.path == path("a"))
@@ -50,19 +50,19 @@ import WAL
         #expect(try disk.read(file, at: 0, into: &none) == 0)
     }
 
-    @Test func `large files pass through whole`() throws {
+    @Test func `a large file round-trips intact`() throws {
         let bytes = (0..<5_000_003).map { UInt8(truncatingIfNeeded: $0 &* 31) }
         try write("large", bytes)
         #expect(try contents("large") == bytes)
     }
 
-    @Test func `creating a file empties the one that is there`() throws {
+    @Test func `creating a file truncates an existing one`() throws {
         try write("a", [1, 2, 3])
         try write("a", [4])
         #expect(try contents("a") == [4])
     }
 
-    @Test func `reserved space reads as zeros and counts in the length`() throws {
+    @Test func `preallocated space reads as zeros and counts in the file size`() throws {
         let file = try disk.create(path("a"))
         defer { disk.close(file) }
         try disk.write([1], to: file, at: 0)
@@ -73,7 +73,7 @@ import WAL
         #expect(bytes[0] == 1 && bytes.dropFirst().allSatisfy { $0 == 0 })
     }
 
-    @Test func `renaming replaces, and an open file stays readable under its new name and none`() throws {
+    @Test func `rename replaces the target, which stays readable through an open descriptor`() throws {
         try write("old", [1])
         try write("new", [2])
         let opened = try disk.open(path("new"))
@@ -89,7 +89,7 @@ import WAL
         #expect(try disk.list(directory.path).isEmpty)
     }
 
-    @Test func `a folder lists what is in it`() throws {
+    @Test func `listing a directory returns all its entries`() throws {
         try disk.createDirectory(path("sub"))
         try disk.createDirectory(path("sub"))
         let names = (1...300).map { "name-\($0)-\(String(repeating: "x", count: $0 % 200))" }
@@ -97,7 +97,7 @@ import WAL
         #expect(try disk.list(path("sub")).sorted() == names.sorted())
     }
 
-    @Test func `a lock keeps everybody else out until it is closed`() throws {
+    @Test func `a file lock is exclusive until it is closed`() throws {
         let first = try disk.lock(path("lock"))
         let error = #expect(throws: DiskError.self) { _ = try PosixDisk().lock(path("lock")) }
         #expect(error?.code == DiskError.wouldBlock && error?.operation == .lock)
@@ -105,7 +105,7 @@ import WAL
         disk.close(try disk.lock(path("lock")))
     }
 
-    @Test func `a data folder takes one node at a time`() throws {
+    @Test func `a data directory can be opened by only one node at a time`() throws {
         do {
             let first = try DataDirectory(disk: disk, path: path("data"))
             let error = #expect(throws: DataDirectoryError.self) {
@@ -117,7 +117,7 @@ import WAL
         _ = try DataDirectory(disk: disk, path: path("data"))
     }
 
-    @Test func `errors name the operation, the file and the number`() throws {
+    @Test func `errors name the operation, the path and the errno`() throws {
         func failure(_ body: () throws -> Void) -> String {
             do {
                 try body()
@@ -145,7 +145,7 @@ import WAL
                 == "sync \(path("file")): not a directory (error 20)")
     }
 
-    @Test func `no descriptor is left open or passed on to child processes`() throws {
+    @Test func `files are opened with close-on-exec`() throws {
         let file = try disk.create(path("a"))
         #expect(fcntl(file.number, F_GETFD) == FD_CLOEXEC)
         disk.close(file)

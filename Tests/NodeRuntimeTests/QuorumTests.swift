@@ -49,7 +49,7 @@ private func configuration(
         #expect(isPending(status(final, final, version: 6)))
     }
 
-    @Test func `an absent new voter is named, and holds up only changes of voters`() {
+    @Test func `an unreachable new voter is named and blocks only voter changes`() {
         let list = list([.voter, .leaver, .voter, .learner])
         let present = configuration([1, 2], learners: [3, 4])
         let progress = MembershipProgress(
@@ -136,7 +136,7 @@ private func configuration(
         #expect(try !isComplete(directory(3), directory(2, index: 5), directory(2, gap: "lost")))
     }
 
-    @Test func `half of an even number of voters meets every quorum`() throws {
+    @Test func `half of an even number of voters intersects every quorum`() throws {
         let four = configuration([1, 2, 3, 4])
         #expect(try isComplete(directory(1, four), directory(2, four)))
         #expect(try !isComplete(directory(1, four)))
@@ -156,7 +156,7 @@ private func configuration(
         #expect(try isComplete(directory(1, joint), directory(3, joint), directory(4, joint)))
     }
 
-    @Test func `other clusters and histories are refused, and an unknown history proves nothing`() throws {
+    @Test func `other clusters and histories are rejected, and an unknown history does not count`() throws {
         var (foreign, diverged) = (directory(2), directory(2))
         foreign.cluster = ClusterID(8)
         diverged.revision = Revision(3)

@@ -30,8 +30,8 @@ private struct Client {
     }
 }
 
-@Suite struct `Use by clients` {
-    @Test func `is let through up to what is allowed in each second, and one second's worth at once`() {
+@Suite struct `Per-client rate limits` {
+    @Test func `requests are admitted at the configured rate, with a one-second burst`() {
         var use = Client()
         let limits = limits { $0.requests = 10 }
         // Every five milliseconds for ten seconds.
@@ -43,7 +43,7 @@ private struct Client {
         #expect(use.ask(limits, at: 60_000) == nil)
     }
 
-    @Test func `take a request of any size, which is paid for afterwards`() {
+    @Test func `a request of any size is admitted, and its bytes delay later requests`() {
         var use = Client()
         let limits = limits { $0.bytes = 1_000 }
         #expect(use.ask(limits, at: 1, size: 5_500) == nil)
@@ -52,7 +52,7 @@ private struct Client {
         #expect(use.ask(limits, at: 4_600) == nil)
     }
 
-    @Test func `hold answers and streams against the bytes, too, but not what went before the limit`() {
+    @Test func `response bytes count against the limit, except those sent before it was set`() {
         var use = Client()
         use.account = HTTPServer.Account(bytes: 1_000_000)
         #expect(use.ask(limits { $0.requests = 9 }, at: 1) == nil)
@@ -62,7 +62,7 @@ private struct Client {
         #expect(use.ask(limits, at: 3)?.retryAfter == 2 + 1)
     }
 
-    @Test func `count connections as the server does`() {
+    @Test func `the connection limit uses the server's connection count`() {
         var use = Client()
         let limits = limits { $0.connections = 2 }
         use.account = HTTPServer.Account(connections: 2)
@@ -71,7 +71,7 @@ private struct Client {
         #expect(use.ask(limits, at: 2) == LimitExceeded(limit: "connections", maximum: 2))
     }
 
-    @Test func `count streams and held answers until they end`() {
+    @Test func `watches and long polls count against their limits until they end`() {
         var use = Client()
         let limits = limits { ($0.watches, $0.waiters) = (2, 1) }
         var open: Set<ConnectionID> = [connection(1), connection(2), connection(3)]
@@ -92,7 +92,7 @@ private struct Client {
         #expect(begin(.watch, 3) == nil && begin(.waiter, 6) == nil)
     }
 
-    @Test func `forget clients who do nothing, and never give two the same number`() {
+    @Test func `idle clients are evicted, and an active client's account number is not reused`() {
         var limiter = RateLimiter()
         var numbers: Set<Int> = []
         for client in 0..<RateLimiter.maxClients {

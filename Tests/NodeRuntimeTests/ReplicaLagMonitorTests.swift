@@ -15,7 +15,7 @@ import Testing
             appendsInFlight: 0, lastContact: .zero)
     }
 
-    @Test func `who keeps a second behind is not behind, who falls back is`() {
+    @Test func `a follower steadily one second behind is not lagging, but a stalled one is`() {
         var watch = ReplicaLagMonitor()
         for tenth in 0..<100 {
             let now = Instant.zero + .milliseconds(100 * tenth)
@@ -34,7 +34,7 @@ import Testing
         #expect(age.map { $0 > .seconds(8) && $0 < .seconds(10) } == true)
     }
 
-    @Test func `a new leader takes for behind who lacks something, until that has reached it once`() {
+    @Test func `a new leader treats a follower as lagging until it has caught up once`() {
         var watch = ReplicaLagMonitor()
         watch.update(at: [peer(second, has: 10), peer(third, has: 0)], commit: LogIndex(10), now: .zero)
         #expect(watch.lagging == [third])
@@ -46,7 +46,7 @@ import Testing
         #expect(watch.lagging.isEmpty, "who does not lead does not know")
     }
 
-    @Test func `what is told is heard, beside other things, for a while`() {
+    @Test func `a lag report is parsed alongside other peer status and later expires`() {
         var watch = ReplicaLagMonitor()
         let pressure = ResourcePressure(kind: .disk, node: "n2", current: 1, threshold: 2)
         let query = Array("\(pressure.query)&\(ReplicaLagMonitor.queryParameter(for: [third, second]))".utf8)

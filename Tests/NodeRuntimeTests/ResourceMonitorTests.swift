@@ -11,7 +11,7 @@ import Testing
     }
     private func query(_ pressure: ResourcePressure) -> [UInt8] { Array(pressure.query.utf8) }
 
-    @Test func `a shortage is told and read, and nothing else is`() {
+    @Test func `a resource pressure report round-trips, and malformed ones are rejected`() {
         let short = pressure(.memory, "n2")
         #expect(ResourcePressure(query: query(short)) == short)
         for text in ["", "short=", "short=time,n2,1,2", "short=memory,n2,1", "pretty"] {
@@ -19,7 +19,7 @@ import Testing
         }
     }
 
-    @Test func `warnings come before refusals, and both before the end`() {
+    @Test func `the warning threshold is below the rejection threshold, which is below the limit`() {
         for limit in [64 << 20, 384 << 20, 1 << 30, 64 << 30] {
             let budget = MemoryBudget(limit: limit)
             #expect(budget.full < limit - 15 << 20 && budget.full > limit / 2)
@@ -29,7 +29,7 @@ import Testing
         #expect(MemoryBudget(limit: 384 << 20).share(of: 64 << 20) == 24 << 20)
     }
 
-    @Test func `the memory of any node counts, and the disks of a majority`() {
+    @Test func `writes are blocked by any node's memory or by the leader's or a majority's disks`() {
         var room = watch()
         func obstacle(_ leader: UInt64) -> ResourcePressure? {
             room.findClusterPressure(leader: NodeID(leader), localID: own, members: 3)

@@ -91,7 +91,7 @@ import WAL
         }
     }
 
-    @Test func `an empty folder becomes a node's that knows nothing, once and again`() throws {
+    @Test func `an empty directory starts a fresh node, and does so again on restart`() throws {
         for _ in 0..<2 {
             let found = try restored()
             #expect(found.notes.isEmpty)
@@ -102,7 +102,7 @@ import WAL
         }
     }
 
-    @Test func `the log is applied up to where it is known to be committed, and no further`() throws {
+    @Test func `the log is replayed up to the known commit index and no further`() throws {
         try prepare(entries: 300, committed: 200)
         let replica = try restored().replica
         #expect(replica.keyspace.digest == state(200).digest)
@@ -110,7 +110,7 @@ import WAL
         #expect(replica.raft.term == Term(4) && replica.raft.vote == NodeID(3))
     }
 
-    @Test func `a checkpoint spares what it covers`() throws {
+    @Test func `recovery starts from the newest checkpoint`() throws {
         try prepare(entries: 300, committed: 200)
         try writeCheckpoint(100)
         try writeCheckpoint(150)
@@ -119,7 +119,7 @@ import WAL
         #expect(replica.keyspace.digest == state(200).digest)
     }
 
-    @Test func `a checkpoint beyond the known commit index says what is committed`() throws {
+    @Test func `a checkpoint beyond the known commit index advances the commit index`() throws {
         try prepare(entries: 300, committed: 100)
         try writeCheckpoint(150)
         let replica = try restored().replica
@@ -127,7 +127,9 @@ import WAL
         #expect(replica.keyspace.digest == state(150).digest)
     }
 
-    @Test(arguments: [0, 40, 200]) func `a damaged checkpoint gives way to the older one`(byte: Int) throws {
+    @Test(arguments: [0, 40, 200]) func `recovery falls back from a corrupt checkpoint to the older one`(
+        byte: Int
+    ) throws {
         try prepare(entries: 300, committed: 200)
         try writeCheckpoint(100)
         try writeCheckpoint(150, flipping: byte)
@@ -139,7 +141,7 @@ import WAL
         #expect(try restored().notes.isEmpty)
     }
 
-    @Test func `without any sound checkpoint the whole log will do`() throws {
+    @Test func `without a valid checkpoint the whole log is replayed`() throws {
         try prepare(entries: 300, committed: 200)
         try writeCheckpoint(150, flipping: 100)
         let found = try restored()
@@ -147,7 +149,7 @@ import WAL
         #expect(found.replica.keyspace.digest == state(200).digest)
     }
 
-    @Test func `a node whose log does not reach back to a sound checkpoint refuses to start`() throws {
+    @Test func `a node whose log does not reach back to a valid checkpoint fails to start`() throws {
         try prepare(entries: 200, committed: 200, after: 150)
         try writeCheckpoint(150, flipping: 100)
         #expect(failure().contains("a checkpoint is missing or damaged"))
@@ -155,7 +157,7 @@ import WAL
         #expect(try Files.list("\(configuration.dataDirectory)/checkpoints").count == 1)
     }
 
-    @Test func `a snapshot that was installed just before a crash is what the log begins after`() throws {
+    @Test func `after a crash during snapshot install, the log restarts from that snapshot`() throws {
         try prepare(entries: 20, committed: 20)
         try writeCheckpoint(150)
         let replica = try restored().replica
@@ -164,13 +166,13 @@ import WAL
         #expect(replica.raft.term == Term(4) && replica.raft.vote == NodeID(3))
     }
 
-    @Test func `a checkpoint of another cluster is refused`() throws {
+    @Test func `a checkpoint from another cluster is rejected`() throws {
         try prepare(entries: 20, committed: 20)
         try writeCheckpoint(10, cluster: ClusterID(1))
         #expect(failure().contains("belongs to another cluster"))
     }
 
-    @Test mutating func `a folder of another node or another cluster is refused`() throws {
+    @Test mutating func `a data directory of another node or cluster is rejected`() throws {
         try prepare(entries: 1, committed: 1)
         configuration.name = "c"
         #expect(throws: StartError.self) {
@@ -185,13 +187,13 @@ import WAL
         #expect(failure() == "started")
     }
 
-    @Test func `a folder that is in use is refused`() throws {
+    @Test func `a data directory that is in use is rejected`() throws {
         let running = try openDataDirectory(configuration, disk: disk, seed: 1, now: .zero)
         #expect(failure().contains("in use by another process"))
         _ = running.restored.directory.path
     }
 
-    @Test mutating func `restarts do not put off a checkpoint that is due`() throws {
+    @Test mutating func `restarts do not postpone a checkpoint that is due`() throws {
         try prepare(entries: 300, committed: 300)
         configuration.checkpointLogBytes = 10_000
         var replica = try restored().replica

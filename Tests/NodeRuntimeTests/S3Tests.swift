@@ -9,7 +9,7 @@ import Testing
         return "\(location.address.bucketURL) \(location.url(of: "f")) \(location.region)"
     }
 
-    @Test func `an s3 URL goes to Amazon, or to the endpoint`() throws {
+    @Test func `an s3 URL resolves to AWS or to the configured endpoint`() throws {
         let host = "https://b.s3.eu-west-1.amazonaws.com"
         #expect(try location("s3://b/p/q", ["AWS_REGION": "eu-west-1"]) == "\(host)/ \(host)/p/q/f eu-west-1")
         #expect(try location("s3://b.c").hasPrefix("https://s3.us-east-1.amazonaws.com/b.c "))
@@ -27,8 +27,9 @@ import Testing
         ("https://b.s3-eu-west-1.amazonaws.com", "/", "eu-west-1"),
         ("https://b.s3.amazonaws.com", "/", "us-east-1"), ("http://127.0.0.1:9000", "/b", "us-east-1"),
     ])
-    func `the host determines the style and the region`(origin: String, bucket: String, region: String) throws
-    {
+    func `the host determines the addressing style and the region`(
+        origin: String, bucket: String, region: String
+    ) throws {
         #expect(try location("\(origin)/b/p") == "\(origin)\(bucket) \(origin)/b/p/f \(region)")
     }
 
@@ -36,11 +37,11 @@ import Testing
         "gs://b/p", "s3://", "s3:///p", "s3://b:1/p", "https://s3.amazonaws.com", "https://k:s@host/b",
         "https://host/a b", "https://host/b/../c", "https://host/b?x=1",
     ])
-    func `other URLs are rejected`(url: String) {
+    func `unsupported or malformed bucket URLs are rejected`(url: String) {
         #expect(throws: BackupError.self) { try location(url) }
     }
 
-    @Test func `a credentials file is read as editors save it`() {
+    @Test func `a credentials file may have a BOM, CRLF, comments and extra whitespace`() {
         let text =
             "\u{feff}[default]\r\naws_access_key_id = A\r\n# aws_session_token = no\r\n"
             + "aws_secret_access_key=s/+=\r\n\r\n[ other ]\nAWS_ACCESS_KEY_ID=B\naws_secret_access_key = t \n"
@@ -53,7 +54,7 @@ import Testing
         #expect(read("half") == nil && read("absent") == nil)
     }
 
-    @Test func `variables come before the file, and half a key pair is an error`() throws {
+    @Test func `environment credentials override the file, and half a key pair is an error`() throws {
         var variables = ["AWS_SHARED_CREDENTIALS_FILE": "file", "AWS_PROFILE": "p"]
         #expect(try S3CredentialSource { variables[$0] } == .file(path: "file", profile: "p"))
         variables["AWS_ACCESS_KEY_ID"] = "k"

@@ -7,7 +7,7 @@ import Testing
     private var limits = StalenessLimits(electionTimeout: .milliseconds(500))
 
     @Test(arguments: [(nil, 5_000), (1, 2_000), (3_000, 3_000), (60_000, 5_000)] as [(Int?, Int)])
-    func `max_lag counts between an election's time and the general limit`(maxLag: Int?, limit: Int) {
+    func `max_lag is clamped between the election timeout and the general limit`(maxLag: Int?, limit: Int) {
         let maxLag = maxLag.map { Instant.TimeAmount.milliseconds($0) }
         #expect(!limits.isExceeded(by: .milliseconds(limit - 1), maxLag: maxLag))
         #expect(limits.isExceeded(by: .milliseconds(limit), maxLag: maxLag))

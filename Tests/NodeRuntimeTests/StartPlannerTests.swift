@@ -45,7 +45,7 @@ import Testing
         #expect(waits(try plan(configuration("a", join: ["a", "b"]), [])))
     }
 
-    @Test func `a founder keeps its first id for as long as the cluster does`() throws {
+    @Test func `a founder keeps its original ID only while the cluster still lists it`() throws {
         let founder = configuration("a", cluster: ["a", "b"])
         let cluster = try MemberList(founder).cluster
         #expect(try plan(founder, [view(of: "b", ["a": 1, "b": 2], cluster: cluster)]) == .asConfigured)
@@ -58,7 +58,7 @@ import Testing
                 == .join(through: [Self.url("b")], replacing: nil))
     }
 
-    @Test func `a caller is enough to rejoin, but never to join`() throws {
+    @Test func `contact from a peer is enough to rejoin, but never to join`() throws {
         let rejoin = StartPlan.rejoin(as: NodeID(4), from: Self.url("c"))
         for node in [configuration("a"), configuration("a", join: ["gone"])] {
             #expect(try plan(node, [view(of: "c", ["a": 4, "c": 5])], callers: ["c"]) == rejoin)
@@ -66,7 +66,7 @@ import Testing
         #expect(try plan(configuration("a"), [view(of: "c", ["c": 5])], callers: ["c"]) == .asConfigured)
     }
 
-    @Test func `a sole founder does not bootstrap while its cluster calls`() throws {
+    @Test func `a sole founder does not bootstrap while peers of its cluster contact it`() throws {
         var leaderless = view(of: "b", ["a": 1, "b": 2])
         leaderless.isCurrent = false
         #expect(waits(try plan(configuration("a"), [leaderless], callers: ["b"])))
@@ -106,20 +106,20 @@ import Testing
                 == .join(through: [Self.url("c"), Self.url("b")], replacing: nil))
     }
 
-    @Test func `an earlier release is asked for admission`() throws {
+    @Test func `a node sends a join request to a peer that runs an earlier release`() throws {
         #expect(
             try plan(configuration("a", join: ["b"]), [], others: .unsupported)
                 == .join(through: [Self.url("b")], replacing: nil))
     }
 
-    @Test func `a cluster that requires credentials is asked for admission only by a stranger`() throws {
+    @Test func `with authentication on, a node asks to join only if told it is not a member`() throws {
         let joiner = configuration("a", join: ["b"])
         #expect(try plan(joiner, [], others: .notMember) == .join(through: [Self.url("b")], replacing: nil))
         #expect(waits(try plan(joiner, [], others: .refused("no delivery"))))
         #expect(waits(try plan(configuration("a"), [], callers: ["b"], others: .refused("no delivery"))))
     }
 
-    @Test func `a member is replaced unless it holds its address`() throws {
+    @Test func `a member is replaced unless it still responds at its address`() throws {
         var view = view(of: "b", ["a": 1, "b": 2])
         view.members = view.members.map {
             .init(id: $0.id, name: $0.name, url: $0.name == "a" ? "http://old:1" : $0.url)
@@ -132,7 +132,7 @@ import Testing
                 == .join(through: [Self.url("b")], replacing: "a"))
     }
 
-    @Test func `a view survives its encoding`() {
+    @Test func `a cluster view round-trips through its encoding`() {
         var view = view(of: "b", ["a": 1, "b": .max], cluster: ClusterID(.max))
         (view.appliedIndex, view.checkpointIndex, view.checkpointTerm) = (LogIndex(9), LogIndex(8), Term(2))
         view.leaderURL = Self.url("a")

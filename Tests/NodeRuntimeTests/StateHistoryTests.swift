@@ -5,7 +5,7 @@ import Testing
 
 @testable import NodeRuntime
 
-@Suite struct `What participants showed` {
+@Suite struct `Participant state history` {
     private func state(_ time: Int64, bytes: Int = 1) -> ParticipantState {
         let wall = WallTime(milliseconds: time)
         return ParticipantState(
@@ -16,7 +16,7 @@ import Testing
         HybridTime(WallTime(milliseconds: milliseconds), counter)
     }
 
-    @Test func `is the last state that was not later`() {
+    @Test func `a lookup returns the latest state at or before the given time`() {
         let inboxes = Inboxes(localName: "n1")
         for milliseconds in [10, 20, 30] as [Int64] { #expect(inboxes.publish(state(milliseconds), of: "a")) }
         #expect(inboxes.state(of: "a") == state(30) && inboxes.firstState(of: "a") == state(10))
@@ -29,7 +29,7 @@ import Testing
         #expect(inboxes.state(of: "a", at: time(99)) == nil)
     }
 
-    @Test func `is kept for a while: so many states, and so many bytes besides the present one`() {
+    @Test func `history is limited in count and in bytes, excluding the current state`() {
         var showing = StateHistory()
         for milliseconds in 1...150 as ClosedRange<Int64> { showing.publish(state(milliseconds)) }
         #expect(showing.states.count == StateHistory.maxStates && showing.byteCount == StateHistory.maxStates)
@@ -41,7 +41,7 @@ import Testing
         #expect(showing.states == [state(202)] && showing.byteCount == 1)
     }
 
-    @Test func `gives way to what is shown now, if there is no more room`() {
+    @Test func `old states are evicted to make space for a new state`() {
         let inboxes = Inboxes(localName: "n1")
         var count = 0
         // Each has a state and an older one.

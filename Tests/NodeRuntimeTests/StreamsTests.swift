@@ -42,7 +42,7 @@ import WatchProtocol
             + (step.isOver ? "|" + String(decoding: step.trailer, as: UTF8.self) : "")
     }
 
-    @Test func `a stream is looked at when it begins, when something has come for it, and after a silence`() {
+    @Test func `a stream is due when it starts, when it is woken and when a heartbeat is due`() {
         #expect(streams.deadline == .never)
         streams.add(one, Source(.inbox("a")), at: .zero)
         streams.add(two, Source(.inbox("b")), at: .zero)
@@ -64,7 +64,7 @@ import WatchProtocol
         #expect(streams.deadline == .never && streams.count(of: .inbox) == 0)
     }
 
-    @Test func `a stream ends after so many, or so long, or with its source, or when the node stops`() {
+    @Test func `a stream ends at its item limit, its deadline, its source's end or shutdown`() {
         streams.add(one, Source(.events, ["a", "b", "c"]), limit: 2, at: .zero)
         #expect(step(one) == "ab|")
         streams.add(one, Source(.events, ["a"]), wait: .zero, at: .zero)
@@ -82,7 +82,7 @@ import WatchProtocol
         #expect(streams.count == 0)
     }
 
-    @Test func `a stream with more than it can be told does not outlast its time by much`() {
+    @Test func `a stream with a backlog ends soon after its deadline`() {
         let source = Source(.events, [String](repeating: "x", count: 100))
         source.pieceSize = 1
         streams.add(one, source, wait: .seconds(1), at: .zero)
@@ -90,7 +90,7 @@ import WatchProtocol
         #expect(step(one, at: 11_000) == "x|end")
     }
 
-    @Test func `who does not read is looked at again in a while`() {
+    @Test func `a stream whose client is not reading is retried after a delay`() {
         streams.add(one, Source(.lock(RowKey(.lock, "a")), ["a"]), at: .zero)
         #expect(streams.takeDue(at: .zero) == [one])
         #expect(step(one, canTake: false) == "")
@@ -100,7 +100,7 @@ import WatchProtocol
         #expect(step(one, at: 50) == "a")
     }
 
-    @Test func `a source may find its client gone`() {
+    @Test func `a source may remove its own stream while it is being read`() {
         final class Gone: StreamSource {
             let topic = StreamTopic.events
             var streams: Streams?
@@ -118,7 +118,9 @@ import WatchProtocol
         source.streams = nil
     }
 
-    @Test(arguments: 1...4) func `nobody is forgotten, whoever comes and goes`(seed: UInt64) {
+    @Test(arguments: 1...4) func `no stream is missed when streams are added and removed at random`(
+        seed: UInt64
+    ) {
         var random = SeededRandom(seed: seed)
         var sources: [RequestHandle: Source] = [:]
         var now = 0
@@ -146,7 +148,7 @@ import WatchProtocol
         #expect(streams.count == sources.count && sources.values.allSatisfy(\.lines.isEmpty))
     }
 
-    @Test func `how a lock stands is written once in a turn for all who see it alike`() {
+    @Test func `a lock's state is encoded once per turn for all watchers of the same view`() {
         let lines = LockStateCache()
         let view = LockView(LockID(.lock, "a"), limit: 100, format: .lines)
         for state in [UInt8](1...3) { #expect(lines.line(of: view) { [state] } == [1]) }

@@ -19,14 +19,14 @@ import Testing
         return request
     }
 
-    @Test func `the log is told the trace, the own span and the caller's`() throws {
+    @Test func `a log event carries the trace ID, its own span and the parent span`() throws {
         let event = try traced().event(status: 201, requestID: "R", at: .milliseconds(1_002))
         #expect(event.trace.traceparent == "00-00000000000000010000000000000002-0000000000000004-01")
         #expect(event.parent == 3 && event.requestID == "R" && !event.isWarning)
         #expect("\(event)" == "PUT /kv/{key...}: 201 in 2.000 ms")
     }
 
-    @Test func `a refusal says why`() throws {
+    @Test func `a rejected request's log event includes the problem code`() throws {
         let event = try traced().event(
             status: 503, problem: .noLeader, requestID: nil, at: .milliseconds(3_000))
         #expect("\(event)" == "PUT /kv/{key...}: 503 no_leader in 2000.000 ms" && event.isWarning)
@@ -36,7 +36,7 @@ import Testing
         (200, 1_999, false, false), (200, 2_000, false, true), (200, 9_000, true, false),
         (412, 1_001, false, false), (501, 1_001, false, false), (500, 1_001, false, true),
         (504, 9_000, true, true),
-    ]) func `failed and slow requests are worth a warning, those held back on purpose are not slow`(
+    ]) func `server errors and slow requests are warnings, but long polls do not count as slow`(
         _ status: Int, _ end: Int, _ isHeld: Bool, _ isTrouble: Bool
     ) throws {
         let event = try traced { $0.isHeld = isHeld }.event(
@@ -44,7 +44,7 @@ import Testing
         #expect(event.isWarning == isTrouble)
     }
 
-    @Test func `what is done for other nodes is told in words`() throws {
+    @Test func `forwarded writes and delivered messages have readable descriptions`() throws {
         func text(_ deed: TraceEvent.Kind) throws -> String {
             "\(TraceEvent(kind: deed, trace: try traced().trace, parent: 3))"
         }
@@ -87,7 +87,7 @@ import Testing
             .map { "\($0.name) \($0.duration.milliseconds)" }.joined(separator: ", ")
     }
 
-    @Test mutating func `a leader's write is followed to its disk, its quorum and its answer`() {
+    @Test mutating func `a leader's write is timed through queue, fsync, replicate and apply`() {
         times.begin(Self.id(1), at: .milliseconds(10))
         persist(7, [entry(4, of: 9), entry(5, of: 1)], at: 11)
         times.recordDurable(6, at: .milliseconds(12))
@@ -98,7 +98,7 @@ import Testing
         #expect(times.isEmpty)
     }
 
-    @Test mutating func `a commit in an earlier turn than the answer counts from then`() {
+    @Test mutating func `the apply stage starts at the commit, even if that was in an earlier turn`() {
         times.begin(Self.id(1), at: .milliseconds(10))
         persist(1, [entry(5, of: 1)], at: 11)
         times.recordCommit(LogIndex(5), at: .milliseconds(14))
@@ -106,7 +106,7 @@ import Testing
         #expect(finish(1, committed: 16, at: 18) == "queue 1, replicate 3, apply 4, total 8")
     }
 
-    @Test mutating func `what was sent to the leader is one stage, although the own disk has it too`() {
+    @Test mutating func `a forwarded write has one forward stage and no local fsync stage`() {
         times.begin(Self.id(1), at: .milliseconds(10))
         forward(9, at: 10)
         forward(1, at: 12)
@@ -115,7 +115,7 @@ import Testing
         #expect(finish(1, committed: 17, at: 18) == "queue 2, forward 5, apply 1, total 8")
     }
 
-    @Test mutating func `the last time that it was sent counts`() {
+    @Test mutating func `a resent write is timed from its last attempt`() {
         times.begin(Self.id(1), at: .milliseconds(10))
         persist(1, [entry(5, of: 1)], at: 11)
         times.recordDurable(1, at: .milliseconds(12))
@@ -128,7 +128,7 @@ import Testing
         #expect(finish(2, committed: 35, at: 36) == "queue 20, replicate 5, apply 1, total 26")
     }
 
-    @Test mutating func `of a write that failed, what was measured is told`() {
+    @Test mutating func `a failed write reports the stages measured so far`() {
         times.begin(Self.id(1), at: .milliseconds(10))
         #expect(finish(1, at: 12) == "total 2")
         times.begin(Self.id(1), at: .milliseconds(10))

@@ -10,7 +10,7 @@ import Watches
 
 @testable import NodeRuntime
 
-@Suite struct `Transition trail` {
+@Suite struct `Transition log` {
     private let trail = TransitionLog(process: 0x10)
     private let api = HTTPAPI(
         settings: HTTPAPI.Settings(
@@ -34,7 +34,7 @@ import Watches
         trail.records(query, after: index, limit: limit).records.map(\.id.number)
     }
 
-    @Test func `each algorithm has room of its own, and the oldest gives way`() {
+    @Test func `each algorithm has its own capacity and drops its oldest transitions`() {
         lock("x")
         for number in 0..<(TransitionLog.capacity + 10) { grant("l\(number)") }
         #expect(trail.placed == UInt64(TransitionLog.capacity) + 11)
@@ -48,7 +48,7 @@ import Watches
         #expect(trail.last(of: .lease) == trail.placed && trail.last(of: .membership) == 0)
     }
 
-    @Test func `steps of all are told in their order, by algorithm and subject`() {
+    @Test func `transitions are listed in order and can be filtered by algorithm and subject`() {
         for name in ["a", "b", "a"] {
             lock(name)
             grant(name)
@@ -62,7 +62,7 @@ import Watches
         #expect(numbers(TransitionQuery(subject: "a"), after: 1, limit: 1) == [2])
     }
 
-    @Test func `an id of another process, or of the future, is not known`() {
+    @Test func `an ID from another process or beyond the last record is unknown`() {
         grant("l")
         #expect(trail.position(after: TransitionID(process: 0x10, number: 1)) == (1, true))
         #expect(trail.position(after: TransitionID(process: 0x11, number: 1)) == (0, false))
@@ -78,7 +78,7 @@ import Watches
 
     private func lines(_ chunk: StreamChunk) -> Int { chunk.lines.split(separator: 10).count }
 
-    @Test func `a stream is told what there is and what comes, a piece at a time`() {
+    @Test func `a stream delivers existing and new transitions in bounded chunks`() {
         for number in 0..<100 { grant("l\(number)") }
         let source = follow()
         let first = source.next(limit: .max)
@@ -92,7 +92,7 @@ import Watches
         #expect(source.next(limit: 1).count == 1)
     }
 
-    @Test func `a stream is told that some were forgotten, or may have been`() {
+    @Test func `a stream is notified when transitions were, or may have been, dropped`() {
         grant("l")
         let source = follow()
         #expect(source.next(limit: .max).count == 1)

@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test mutating func `those who wait for a key are looked at when it changes`() throws {
+    @Test mutating func `waiters on a key are woken when the key changes`() throws {
         write("before")
         #expect(due() == [])
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
@@ -100,7 +100,9 @@ import Testing
         #expect(plan.knownRevision == checked)
     }
 
-    @Test mutating func `polls of tasks, jobs, groups and inboxes are woken only by their own`() throws {
+    @Test mutating func `polls of tasks, jobs, groups and inboxes are woken only by their own resource`()
+        throws
+    {
         hold(1, .change(try read("/tasks/\(TaskID(7))?wait=1s")))
         hold(2, .change(try read("/jobs/\(JobID(7))?wait=1s")))
         hold(3, .change(try read("/groups/g?wait=1s")))
@@ -123,7 +125,7 @@ import Testing
         }
     }
 
-    @Test mutating func `those who wait for a key of a forgotten past are all looked at`() throws {
+    @Test mutating func `all key waiters are woken when unchecked changes have been compacted`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
         hold(2, .change(try read("/kv/b?wait=1s&after=1")))
         write("c")
@@ -137,7 +139,7 @@ import Testing
         #expect(due() == [1, 2])
     }
 
-    @Test mutating func `those who wait for a revision are looked at when it is there`() throws {
+    @Test mutating func `a waiter for a revision is woken when that revision is reached`() throws {
         hold(1, .revision(store.revision.next.next, try read("/kv/a")))
         write("a")
         #expect(due() == [])
@@ -145,7 +147,7 @@ import Testing
         #expect(due() == [1])
     }
 
-    @Test mutating func `whoever is put back is not looked at again until something happens`() throws {
+    @Test mutating func `a reinserted waiter is not woken again until the next event`() throws {
         hold(1, .transition(try local("/raft/transitions?wait=1s"), known: 3))
         waiters.wake(.transition)
         for (waiter, _) in waiters.due(in: store, at: .zero) { waiters.insert(waiter) }
@@ -155,7 +157,9 @@ import Testing
         #expect(due() == [1])
     }
 
-    @Test mutating func `a new leader's first entry is news, although it changes no revision`() throws {
+    @Test mutating func `a new leader's first entry wakes a transfer waiter without a revision change`()
+        throws
+    {
         write("a")
         #expect(due() == [])
         hold(1, .transfer(try transfer(), from: "n1", term: Term(1)))
@@ -164,7 +168,7 @@ import Testing
         #expect(due() == [1])
     }
 
-    @Test mutating func `each ends at its deadline`() throws {
+    @Test mutating func `each waiter expires at its deadline`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")), until: 30)
         hold(2, .message(try local("/inbox/n1?wait=1s")), until: 10)
         hold(3, .change(try read("/kv?wait=1s&after=1")), until: 20)
@@ -178,7 +182,7 @@ import Testing
         #expect(waiters.deadline == .never)
     }
 
-    @Test mutating func `a closed connection waits for nothing`() throws {
+    @Test mutating func `closing a connection removes its waiter`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
         hold(2, .change(try read("/kv/a?wait=1s&after=1")))
         hold(3, .message(try local("/inbox/n1?wait=1s")))
@@ -192,7 +196,7 @@ import Testing
         #expect(due() == [2])
     }
 
-    @Test mutating func `all end when the node stops, and whoever comes later too`() throws {
+    @Test mutating func `shutdown ends all waiters, including those added later`() throws {
         hold(1, .change(try read("/kv/a?wait=1s&after=1")))
         hold(2, .message(try local("/inbox/n1?wait=1s")))
         waiters.endAll()
@@ -202,7 +206,7 @@ import Testing
         #expect(waiters.deadline == .never)
     }
 
-    @Test mutating func `there is room for a bounded number`() throws {
+    @Test mutating func `the number of waiters is bounded`() throws {
         let plan = try read("/kv/a?wait=1s&after=1")
         for slot in 1..<UInt32(Waiters.limit) { hold(slot, .change(plan)) }
         #expect(!waiters.isFull)
@@ -229,8 +233,7 @@ import Testing
                 cause: .completion(of: request(number), plan, isRepeat: isRepeat), deadline: .never))
     }
 
-    @Test mutating func `everybody who waits for a request hears of its end, in the order of coming`() throws
-    {
+    @Test mutating func `all waiters on a request are returned in arrival order when it ends`() throws {
         try wait(1, for: 2)
         try wait(2, for: 1)
         try wait(3, for: 2, isRepeat: true)
@@ -245,7 +248,7 @@ import Testing
         #expect(due() == [-2])
     }
 
-    @Test mutating func `who is gone waits for no request, and the others still do`() throws {
+    @Test mutating func `removing one waiter on a request leaves the others waiting`() throws {
         try wait(1, for: 2)
         try wait(3, for: 2, isRepeat: true)
         waiters.remove(handle(1))
@@ -266,7 +269,7 @@ import Testing
         return try #require(plan.retry)
     }
 
-    @Test mutating func `who has waited longest for a row is tried first`() throws {
+    @Test mutating func `the oldest waiter on a row is retried first`() throws {
         let mails = RowKey(.queue, "mails")
         for slot: UInt32 in 1...4 { _ = try wait(slot, at: slot == 2 ? mails : jobs) }
         #expect(waiters.rows == [jobs, mails])
@@ -278,7 +281,7 @@ import Testing
         #expect(waiters.isEmpty && waiters.rows.isEmpty)
     }
 
-    @Test mutating func `a claim of several kinds waits in the lanes of those kinds alone`() throws {
+    @Test mutating func `a claim for several task kinds waits only in those kinds' lanes`() throws {
         let plan = try writePlan("/tasks/claim?worker=w&kinds=b,a,b&wait=5s")
         hold(1, .retry(at: try #require(plan.retry).row, plan))
         #expect(waiters.rows == [RowKey(.taskLane, "a"), RowKey(.taskLane, "b")])
@@ -286,7 +289,7 @@ import Testing
         #expect(waiters.rows.isEmpty)
     }
 
-    @Test mutating func `who is tried again waits for no longer than at first`() throws {
+    @Test mutating func `a retried waiter keeps its original deadline`() throws {
         let options = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
         #expect(waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(50))
@@ -294,7 +297,9 @@ import Testing
             waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
-    @Test mutating func `a try that was refused leaves nothing to the connection's next request`() throws {
+    @Test mutating func `a rejected retry does not pass its deadline to the connection's next request`()
+        throws
+    {
         let options = try wait(1, at: jobs)
         _ = waiters.takeOldest(at: jobs)
         #expect(waiters.finishRetry(handle(1)) == true)
@@ -303,7 +308,7 @@ import Testing
             waiters.waitDeadline(of: handle(1), options, since: .milliseconds(40)) == .milliseconds(5_040))
     }
 
-    @Test mutating func `a turn that was put off comes at its time, if anybody waits`() throws {
+    @Test mutating func `a postponed retry fires on time, but only if the row has waiters`() throws {
         waiters.postpone(jobs, to: .milliseconds(10))
         #expect(waiters.deadline == .never)
         _ = try wait(1, at: jobs)
@@ -318,7 +323,7 @@ import Testing
         #expect(waiters.deadline == .never)
     }
 
-    @Test mutating func `who was tried many times is answered once, at its time and in the order of coming`()
+    @Test mutating func `waiters retried many times expire once, by deadline and then arrival order`()
         throws
     {
         for (slot, end) in [60, 50, 60, 70].enumerated() {

@@ -26,7 +26,7 @@ import Testing
     ]
 
     @Test(arguments: Self.responses)
-    func `a response is understood wherever it is cut`(text: String, status: Int, closes: Bool) {
+    func `a response is parsed correctly wherever it is split`(text: String, status: Int, closes: Bool) {
         let bytes = Array(text.utf8)
         for cut in 0...bytes.count {
             var parser = ResponseParser()
@@ -43,7 +43,7 @@ import Testing
         #expect(last == .complete(status: status, closes: closes))
     }
 
-    @Test func `one parser serves many responses`() {
+    @Test func `a parser can be reset and reused for many responses`() {
         var parser = ResponseParser()
         for (text, status, closes) in Self.responses {
             let progress = parser.feed(Array(text.utf8)[...])
@@ -60,7 +60,7 @@ import Testing
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nzz\r\n",
         "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n-1\r\n",
     ])
-    func `what is no response is told`(text: String) {
+    func `an invalid response is reported as malformed`(text: String) {
         var parser = ResponseParser()
         guard case .malformed = parser.feed(Array(text.utf8)[...]) else {
             Issue.record("taken: \(text)")
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `a head without an end is refused`() {
+    @Test func `an unterminated response head is rejected as too long`() {
         var parser = ResponseParser()
         let progress = parser.feed([UInt8](repeating: 97, count: 70_000)[...])
         #expect(progress == .malformed("the head is too long"))
@@ -76,7 +76,7 @@ import Testing
 }
 
 @Suite struct PaceTests {
-    @Test func `a fixed rate is due at its times however late it is asked`() {
+    @Test func `a fixed-rate schedule keeps its due times when polled late`() {
         let end = Instant.zero + .milliseconds(10)
         var pace = RequestSchedule(rate: 1000, start: .zero, end: end)
         #expect(pace.next(.zero) == .zero)
@@ -91,7 +91,7 @@ import Testing
         #expect(pace.next(end) == nil)
     }
 
-    @Test func `a closed loop is due at once until the end`() {
+    @Test func `a closed-loop schedule is always due until its end`() {
         var pace = RequestSchedule(rate: nil, start: .zero, end: Instant(nanoseconds: 10))
         let first = pace.take(Instant(nanoseconds: 5))
         let last = pace.take(Instant(nanoseconds: 10))
@@ -113,7 +113,7 @@ import Testing
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    @Test func `the native requests are what the API takes`() {
+    @Test func `native benchmark requests match the HTTP API`() {
         #expect(request(.native, .get) == "GET /kv/b%2F00000000 HTTP/1.1\r\nHost: h\r\n\r\n")
         #expect(
             request(.native, .stale) == "GET /kv/b%2F00000000?consistency=stale HTTP/1.1\r\nHost: h\r\n\r\n")
@@ -126,7 +126,7 @@ import Testing
         #expect(put.contains("\r\nContent-Length: 3\r\n\r\n"))
     }
 
-    @Test func `etcd's requests are its JSON`() {
+    @Test func `etcd benchmark requests use etcd's JSON API`() {
         let get = request(.etcd, .get)
         #expect(get.hasPrefix("POST /v3/kv/range HTTP/1.1\r\n"))
         #expect(get.hasSuffix("\r\nContent-Length: 26\r\n\r\n{\"key\":\"Yi8wMDAwMDAwMA==\"}"))
@@ -137,7 +137,7 @@ import Testing
 }
 
 @Suite(.timeLimit(.minutes(1))) struct BenchRunTests {
-    @Test func `a server that refuses and closes is measured to the end`() throws {
+    @Test func `a benchmark runs to the end despite error responses and closed connections`() throws {
         let node = try FakeEndpoint(
             .response(200, body: "x"), .response(404), .close, .response(200, body: "y"))
         defer { node.stop() }
@@ -153,7 +153,7 @@ import Testing
         #expect(result.firstError == "status 404")
     }
 
-    @Test func `a stall is charged to all that it delays`() throws {
+    @Test func `a server stall counts towards the latency of every request it delays`() throws {
         let node = try FakeEndpoint(.response(200), .silence(.milliseconds(250)), .response(200))
         defer { node.stop() }
         let workload = Workload(
@@ -171,7 +171,7 @@ import Testing
         #expect(result.latency.max > 200_000_000)
     }
 
-    @Test func `processor time is read whatever the process is called`() {
+    @Test func `CPU time is parsed even if the process name contains parentheses`() {
         let stat = "12 (a) b) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20"
         #expect(ProcessTimes.parse(stat, ticksPerSecond: 100) == .seconds(2))
         #expect(ProcessTimes.parse("12 (x) S 1", ticksPerSecond: 100) == nil)

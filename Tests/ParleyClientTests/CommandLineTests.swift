@@ -99,7 +99,7 @@ private func serve(
             (["lease", "hold", "--ttl", "5s", "--put", "k"], "key=value"),
             (["task", "add", String(rawBytes: [0x6b, 0xe9])], "k\\xe9"),
         ] as [([String], String)])
-    func `wrong usage is one line that names what is wrong, and exit code 2`(
+    func `a usage error prints one line that names the mistake and exits with code 2`(
         arguments: [String], name: String
     ) {
         var errors = ""
@@ -111,7 +111,7 @@ private func serve(
         #expect(errors.filter(\.isNewline).count == 1)
     }
 
-    @Test func `help and version go to standard output and are no failure`() {
+    @Test func `--help and --version print to standard output and exit with code 0`() {
         #expect(run("--version").output == "\(parleyVersion)\n")
         for command in [
             "serve", "dev", "put", "get", "delete", "list", "status", "members", "leader", "transfer",
@@ -128,7 +128,7 @@ private func serve(
         #expect(run("--help").output.contains("Exit codes:"))
     }
 
-    @Test func `a node of its own needs little`() throws {
+    @Test func `a single node needs only a name and a data directory`() throws {
         let configuration = try serve(["--name", "n1", "--data-dir", "d"])
         #expect(configuration.listen == "127.0.0.1:7071")
         #expect(configuration.members.map(\.url) == ["http://127.0.0.1:7071"])
@@ -139,7 +139,7 @@ private func serve(
         #expect(configuration.checkpointLogBytes == 64 << 20)
     }
 
-    @Test func `every setting has a variable, and the flag wins`() throws {
+    @Test func `settings are read from environment variables, and flags override them`() throws {
         let variables = [
             "PARLEY_NAME": "n2", "PARLEY_LISTEN": "0.0.0.0:1", "PARLEY_DATA_DIR": "v",
             "PARLEY_CLUSTER": "n1=http://a:1,n2=http://b:2", "PARLEY_ADVERTISE": "http://b:3",
@@ -165,7 +165,7 @@ private func serve(
         #expect(configuration.logLevel == "debug")
     }
 
-    @Test func `a variable that makes no sense is named`() {
+    @Test func `an invalid environment variable is named in the usage error`() {
         let error = #expect(throws: CommandFailure.self) {
             _ = try serve(["--name", "n1", "--data-dir", "d"], ["PARLEY_LOG_LEVEL": "loud"])
         }
@@ -178,16 +178,16 @@ private func serve(
         ("250ms", 250_000_000), ("30s", 30_000_000_000), ("5m", 300_000_000_000), ("1h", 3_600_000_000_000),
         ("2", 2_000_000_000), ("1.5s", 1_500_000_000), ("10us", 10_000),
     ])
-    func `lengths of time are read`(text: String, nanoseconds: Int64) {
+    func `durations are parsed`(text: String, nanoseconds: Int64) {
         #expect(DurationArgument(argument: text)?.span == Instant.TimeAmount(nanoseconds: nanoseconds))
     }
 
     @Test(arguments: ["", "ms", "-1s", "1 s", "1y", "1e3s", ".5", "1.2.3", "9999999999999h", "nan", "٣s"])
-    func `what is no length of time is refused`(text: String) {
+    func `an invalid duration is rejected`(text: String) {
         #expect(DurationArgument(argument: text) == nil)
     }
 
-    @Test func `sizes are read`() {
+    @Test func `byte sizes are parsed, and invalid ones rejected`() {
         #expect(ByteSize(argument: "4096")?.bytes == 4096)
         #expect(ByteSize(argument: "64MiB")?.bytes == 64 << 20)
         #expect(ByteSize(argument: "2G")?.bytes == 2 << 30)
@@ -209,7 +209,8 @@ private func serve(
         (.response(503), ["status"], 5), (.response(400, body: #"{"code":"bad_key"}"#), ["get", "k"], 1),
         (.response(200, body: "not JSON"), ["members"], 1),
     ])
-    func `what happened is told by the exit code`(reply: FakeReply, arguments: [String], code: Int) throws {
+    func `each kind of failure maps to its exit code`(reply: FakeReply, arguments: [String], code: Int) throws
+    {
         let node = try FakeEndpoint(reply)
         defer { node.stop() }
         var errors = ""
@@ -221,7 +222,7 @@ private func serve(
         #expect(errors.filter(\.isNewline).count == 1)
     }
 
-    @Test func `nobody there is exit code 5`() throws {
+    @Test func `an unreachable endpoint gives exit code 5`() throws {
         let result = run("get", "k", "--endpoints", try FakeEndpoint.unusedAddress())
         #expect(result.code == 5)
     }

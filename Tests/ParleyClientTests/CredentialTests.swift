@@ -25,8 +25,8 @@ private func child(
     return Dictionary(uniqueKeysWithValues: pairs.map { ($0[0], $0[1]) })
 }
 
-@Suite(.timeLimit(.minutes(1))) struct `Credentials of commands` {
-    @Test func `a number in PARLEY_TOKEN is a fencing token, and the new name wins`() throws {
+@Suite(.timeLimit(.minutes(1))) struct `CLI credentials` {
+    @Test func `a numeric PARLEY_TOKEN is a fencing token, and PARLEY_AUTH_TOKEN takes precedence`() throws {
         #expect(try token(["PARLEY_TOKEN": "51"]) == nil)
         #expect(try token(["PARLEY_TOKEN": "51", "PARLEY_AUTH_TOKEN": "new"]) == "new")
         let both = ["PARLEY_TOKEN": "old", "PARLEY_AUTH_TOKEN": "new"]
@@ -36,7 +36,9 @@ private func child(
     }
 
     @Test(arguments: ["PARLEY_TOKEN", "PARLEY_AUTH_TOKEN"], [nil, UInt64(51)])
-    func `a child inherits the credential and can override it`(_ name: String, _ fence: UInt64?) throws {
+    func `a child process inherits the credential and can override it`(_ name: String, _ fence: UInt64?)
+        throws
+    {
         let variables = try child(of: [name: "parent"], fencingToken: fence)
         #expect(try token(variables) == "parent")
         #expect(variables["PARLEY_ENDPOINTS"] == "http://a:1,http://b:2")
@@ -50,7 +52,7 @@ private func child(
         }
     }
 
-    @Test func `a token file is followed, and passed on by name`() throws {
+    @Test func `a token file is reread on change, and passed to child processes by path`() throws {
         let file = "/tmp/parley-rotated-\(getpid())"
         defer { unlink(file) }
         try PrivateFile.write("\u{feff}first \r\n", to: file)
@@ -94,7 +96,7 @@ private func child(
         #expect(node.lines.count == 2 && node.lines[1].contains("wait=1ms"))
     }
 
-    @Test func `a Retry-After beyond the timeout fails, and holds back only that request`() throws {
+    @Test func `a Retry-After beyond the timeout fails, and suppresses only that request`() throws {
         let node = try FakeEndpoint(
             .response(429, fields: ["Retry-After: 50"], body: #"{"code":"rate_limited"}"#), .response(200))
         var client = try client(node)
@@ -103,7 +105,7 @@ private func child(
         #expect(try client.perform(ParleyRequest("POST", "/leases/l-1/renew")).status == 200)
     }
 
-    @Test func `a held lock's Retry-After is not waited for`() throws {
+    @Test func `the client does not wait for a held lock's Retry-After`() throws {
         let node = try FakeEndpoint(.response(409, fields: ["Retry-After: 1"]), .response(200))
         var client = try client(node)
         #expect(try client.perform(ParleyRequest("POST", "/locks/a/acquire")).status == 409)
@@ -121,7 +123,9 @@ private func child(
         #expect(node.requests.map { $0.contains("Bearer new") } == [false, false, true])
     }
 
-    @Test(arguments: [true, false]) func `a 401 stands without a replacement`(_ hasWorked: Bool) throws {
+    @Test(arguments: [true, false]) func `a 401 is not retried if the token is not replaced`(
+        _ hasWorked: Bool
+    ) throws {
         let node = try FakeEndpoint(.response(401))
         // A token that never worked is not waited for, however long the grace period is.
         let source = TokenSource(

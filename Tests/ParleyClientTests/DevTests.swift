@@ -6,7 +6,7 @@ import Testing
 @testable import parley
 
 @Suite struct DevTests {
-    @Test func `nodes get names, ports, folders and each other's URLs`() throws {
+    @Test func `dev cluster nodes get names, ports, directories and each other's URLs`() throws {
         let plan = try DevPlan(
             nodes: 2, port: 7071, directory: "f", extraArguments: ["--log-level", "debug"])
         #expect(plan.cluster == "n1=http://127.0.0.1:7071,n2=http://127.0.0.1:7072")
@@ -21,7 +21,7 @@ import Testing
         #expect(command.logging.exitWithStdin)
     }
 
-    @Test func `lines are put together again however they come`() {
+    @Test func `lines are reassembled from chunks of any size`() {
         let bytes = Array("one\ntwo\n\nthree".utf8)
         for size in 1...bytes.count {
             var splitter = LineSplitter()
@@ -35,14 +35,14 @@ import Testing
         }
     }
 
-    @Test func `a line that does not end is cut`() {
+    @Test func `an overlong unterminated line is flushed`() {
         var splitter = LineSplitter()
         let lines = splitter.add([UInt8](repeating: 97, count: 70_000))
         #expect(lines.map(\.count) == [70_000])
         #expect(splitter.finish().isEmpty)
     }
 
-    @Test func `events are read out of a node's log lines`() {
+    @Test func `events are parsed from a node's log lines`() {
         let line = LogLine(
             Array(
                 #"{"time":"2026-11-22T10:52:33.120Z","level":"info","node":"n1","message":"leader known","event":"leader","leader":"n2","term":"7"}"#
@@ -57,11 +57,11 @@ import Testing
         #expect(plain.isWarningOrError)
     }
 
-    @Test func `tables line up and end where their text ends`() {
+    @Test func `table columns are aligned, without trailing spaces`() {
         #expect(Terminal.table([["A", "BB", ""], ["long", "", "c"]]) == "A     BB\nlong      c\n")
     }
 
-    @Test func `values can not command the terminal`() {
+    @Test func `control characters in values are escaped for the terminal`() {
         #expect(Terminal.printable(Array("a\u{1b}[31m\n\té\\".utf8)) == "a\\x1b[31m\\n\\té\\\\")
         #expect(Terminal.printable([97, 255, 10, 92]) == "a\\xff\\x0a\\x5c")
     }

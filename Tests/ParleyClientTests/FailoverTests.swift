@@ -13,7 +13,7 @@ import Testing
             endpoints: endpoints, timeout: .milliseconds(timeout), transport: CurlTransport())
     }
 
-    @Test func `a node that is not there is passed over`() throws {
+    @Test func `the client skips an unreachable endpoint`() throws {
         let node = try FakeEndpoint(.response(201, body: Self.put))
         defer { node.stop() }
         var client = try client(try FakeEndpoint.unusedAddress(), node.url)
@@ -23,7 +23,7 @@ import Testing
         #expect(node.lines == ["PUT /kv/k?timeout=1999ms HTTP/1.1"] || node.lines.count == 1)
     }
 
-    @Test func `a write that was refused with 503 is tried at the next node, once at each`() throws {
+    @Test func `a write rejected with 503 is retried at the next node, once per node`() throws {
         let busy = try FakeEndpoint(
             .response(503, body: #"{"code":"no_leader","detail":"nobody leads","applied":"no"}"#))
         let node = try FakeEndpoint(.response(200, body: Self.put))
@@ -41,7 +41,7 @@ import Testing
         FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
         .silence(.milliseconds(2500)),
     ])
-    func `a write that does the same once or twice is tried elsewhere`(reply: FakeReply) throws {
+    func `an idempotent write is retried at another node`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
         let second = try FakeEndpoint(.response(200, body: #"{"renewed":true}"#))
         defer {
@@ -54,7 +54,7 @@ import Testing
         #expect(second.lines.first?.hasPrefix("POST /locks/a%2Fb/renew?token=7&timeout=") == true)
     }
 
-    @Test func `a thing that is wished for is asked of one node, which may leave it open`() throws {
+    @Test func `an acquire goes to one node and returns held, not acquired or an unknown outcome`() throws {
         let node = try FakeEndpoint(
             .response(200, body: #"{"token":51}"#),
             .response(409, body: #"{"code":"lock_held","detail":"a has it"}"#),
@@ -89,7 +89,7 @@ import Testing
         .raw("HTTP/1.1 200 OK\r\nContent-Length: 100\r\n\r\nhalf"), .raw("not HTTP at all\r\n\r\n"),
         .silence(.milliseconds(2500)),
     ])
-    func `a write that may have happened is never repeated`(reply: FakeReply) throws {
+    func `a conditional write of unknown outcome is never retried`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
         let second = try FakeEndpoint(.response(200, body: Self.put))
         defer {
@@ -111,7 +111,7 @@ import Testing
         FakeReply.response(504, body: #"{"code":"outcome_unknown","applied":"unknown"}"#), .close,
         .silence(.milliseconds(2500)),
     ])
-    func `a put without a condition is repeated under the same key`(reply: FakeReply) throws {
+    func `an unconditional put is retried with the same idempotency key`(reply: FakeReply) throws {
         func key(_ node: FakeEndpoint) -> Substring? {
             node.requests.first?.split(separator: "\r\n").first { $0.hasPrefix("Idempotency-Key: put-") }
         }
@@ -126,7 +126,7 @@ import Testing
         #expect(key(first) != nil && key(first) == key(second))
     }
 
-    @Test func `that one node did not repeat a write says nothing of the node before`() throws {
+    @Test func `a write's outcome stays unknown when its retry is rejected as not applied`() throws {
         let first = try FakeEndpoint(.close)
         let second = try FakeEndpoint(.response(503, body: #"{"code":"no_leader","applied":"no"}"#))
         defer {
@@ -142,7 +142,7 @@ import Testing
         #expect(first.requests.count == 1 && second.requests.count == 1)
     }
 
-    @Test func `the request id of an unknown outcome is told`() throws {
+    @Test func `an unknown-outcome error includes the request ID`() throws {
         let node = try FakeEndpoint(
             .response(
                 504, fields: ["Parley-Request-Id: 01JD"], body: #"{"code":"outcome_unknown","detail":"lost"}"#
@@ -158,7 +158,7 @@ import Testing
         .raw("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nx"),
         .silence(.milliseconds(1500)),
     ])
-    func `a read goes on to the next node whatever happened`(reply: FakeReply) throws {
+    func `a read is retried at the next node after a server or connection failure`(reply: FakeReply) throws {
         let first = try FakeEndpoint(reply)
         let second = try FakeEndpoint(.response(200, fields: ["ETag: \"42\""], body: "value"))
         defer {
@@ -172,7 +172,7 @@ import Testing
         #expect(first.requests.count == 1)
     }
 
-    @Test func `an answer that says no is an answer and nobody else is asked`() throws {
+    @Test func `a definite rejection is not retried at another node`() throws {
         let first = try FakeEndpoint(
             .response(
                 412, body: #"{"code":"precondition_failed","detail":"at 44","status":412,"applied":"no"}"#))
@@ -195,7 +195,7 @@ import Testing
         #expect(first.requests[0].contains("\r\nIf-Match: \"42\"\r\n"))
     }
 
-    @Test func `the node that answered is asked first the next time`() throws {
+    @Test func `the client tries the last responsive node first`() throws {
         let first = try FakeEndpoint(.response(503))
         let second = try FakeEndpoint(.response(200, body: "x"))
         defer {
@@ -208,7 +208,7 @@ import Testing
         #expect(second.requests.count == 3)
     }
 
-    @Test func `when nobody can serve, each one's reason is told`() throws {
+    @Test func `when no node is available, the error lists each node's reason`() throws {
         let absent = try FakeEndpoint.unusedAddress()
         let busy = try FakeEndpoint(
             .response(503, body: #"{"code":"no_quorum","detail":"two of three are gone"}"#))
@@ -223,7 +223,7 @@ import Testing
         #expect(problem?.code == "no_quorum")
     }
 
-    @Test func `a key that is not there is no failure`() throws {
+    @Test func `a get of a missing key returns nil rather than an error`() throws {
         let node = try FakeEndpoint(
             .response(404, body: #"{"code":"key_not_found"}"#), .response(404, body: "proxy"))
         defer { node.stop() }
@@ -233,7 +233,7 @@ import Testing
         #expect(throws: ClientError.self) { _ = try client.get([107]) }
     }
 
-    @Test func `pages are followed by their cursor and bytes come out of both forms`() throws {
+    @Test func `a listing follows its cursor and decodes both text and base64 fields`() throws {
         let node = try FakeEndpoint(
             .response(
                 200,
@@ -256,7 +256,7 @@ import Testing
             ])
     }
 
-    @Test func `dots, slashes and odd bytes of a key arrive as they are`() throws {
+    @Test func `dots, slashes and special bytes in a key are preserved in the request path`() throws {
         let node = try FakeEndpoint(.response(200, body: "x"))
         defer { node.stop() }
         var client = try client(node.url)
@@ -268,7 +268,7 @@ import Testing
             ])
     }
 
-    @Test func `status asks every member and says who is silent`() throws {
+    @Test func `status queries every member and reports the unreachable ones`() throws {
         let absent = try FakeEndpoint.unusedAddress()
         let report = #"{"term":4,"leader":"n1","revision":12,"commit_index":15,"health":"degraded"}"#
         let members = #"{"items":[{"name":"n1","url":"URL"},{"name":"n2","url":"\#(absent)"}]}"#
@@ -291,7 +291,7 @@ import Testing
         ("https://a", "https://a"),
         ("http://[::1]:7071", "http://[::1]:7071"), ("http://p/parley/", "http://p/parley"),
     ])
-    func `endpoints are read`(text: String, url: String) {
+    func `endpoints are parsed`(text: String, url: String) {
         #expect(Endpoint(text)?.url == url)
     }
 
@@ -299,11 +299,11 @@ import Testing
         "", "http://", "ftp://a", "http://a:0", "http://a:65536", "http://a:x", "http://a b", "http://u@a",
         "http://a?x", "http://a#x", "http://::1", "http://:7071", "http://[]:1",
     ])
-    func `what is no endpoint is refused`(text: String) {
+    func `an invalid endpoint is rejected`(text: String) {
         #expect(Endpoint(text) == nil)
     }
 
-    @Test func `lists name what is wrong and drop what stands twice`() throws {
+    @Test func `an endpoint list drops duplicates and names an invalid entry`() throws {
         #expect(try Endpoint.list("a:1, b:2,a:1").get().map(\.url) == ["http://a:1", "http://b:2"])
         guard case .failure(let error) = Endpoint.list("a:1,b:x") else {
             Issue.record("not refused")

@@ -9,7 +9,7 @@ import Testing
 @testable import ParleyClient
 
 @Suite(.timeLimit(.minutes(1))) struct OutputTests {
-    @Test func `all is written to whoever reads slowly`() throws {
+    @Test func `all output is written to a slow reader of a non-blocking pipe`() throws {
         var ends: [Int32] = [0, 0]
         #expect(pipe(&ends) == 0)
         let (reading, writing) = (ends[0], ends[1])
@@ -25,7 +25,7 @@ import Testing
         close(reading)
     }
 
-    @Test func `a file has its name when it is whole`() throws {
+    @Test func `an output file gets its final name only when it is complete`() throws {
         let directory = "/tmp/parley-output-\(getpid())"
         try Files.createDirectory(directory)
         defer { rmdir(directory) }
@@ -44,7 +44,7 @@ import Testing
         #expect(throws: SystemError.self) { try full.write([1]) }
     }
 
-    @Test func `texts are taken as editors save them`() throws {
+    @Test func `a UTF-8 byte order mark is stripped, and UTF-16 is rejected`() throws {
         #expect(try removingByteOrderMark([0xef, 0xbb, 0xbf, 0x7b], "f") == [0x7b])
         #expect(try removingByteOrderMark([0x7b], "f") == [0x7b])
         for wide in [[0xff, 0xfe, 0x7b, 0], [0xfe, 0xff, 0, 0x7b], [0x7b, 0], [0, 0x7b]] as [[UInt8]] {
@@ -53,7 +53,7 @@ import Testing
         }
     }
 
-    @Test func `a cell is on one line, and tells lengths of time in words`() throws {
+    @Test func `a table cell stays on one line and formats durations readably`() throws {
         let item = try JSONValue(
             parsing: #"{"a":{"b":"x\ny"},"left_ms":3599000,"body_b64":"/w==","on":true,"no":[],"l":[1,"b"]}"#)
         let table = Table(noun: "thing", columns: [], booleanLabels: ("held", "free"))
@@ -75,7 +75,7 @@ import Testing
         return try client.bulkImport(lines: [10], count: count, idempotencyKey: "k")
     }
 
-    @Test func `the lines that failed are told`() throws {
+    @Test func `an import reports the lines that failed`() throws {
         let body = """
             {"line":1,"revision":7}
             {"line":2,"error":"bad_json","detail":"no value"}
@@ -87,7 +87,7 @@ import Testing
         #expect(report.failures.map(\.line) == [2] && report.failures.map(\.reason) == ["no value"])
     }
 
-    @Test func `also if none was any good`() throws {
+    @Test func `an import reports its failures even if no line was applied`() throws {
         let body = #"{"code":"invalid","errors":[{"field":"line 1","message":"bad"}]}"#
         let report = try store(.response(422, body: body), count: 2)
         #expect(report.applied == 0)

@@ -22,14 +22,14 @@ import Testing
             (1_000, 1_234_567, "keys", "did 1,000 of 1,234,567 keys, 250/s, 1h22m left"),
             (4_000, 4_001, "keys", "did 4,000 of 4,001 keys, 1,000/s, 1s left"),
         ] as [(Int, Int?, String?, String)])
-    func `a line says what is done, of how much, how fast, and how long the rest takes`(
+    func `a progress line shows the amount done, total, rate and estimated time left`(
         done: Int, total: Int?, unit: String?, line: String
     ) {
         #expect(
             ProgressReporter.format("did", done, of: total, unit, after: .seconds(4), remaining: nil) == line)
     }
 
-    @Test func `what has its time says what is left of it`() {
+    @Test func `a time-limited operation shows its remaining time`() {
         func arguments(_ remaining: Instant.TimeAmount) -> String {
             ProgressReporter.format(
                 "get:", 9_000, of: nil, "requests", after: .seconds(3), remaining: remaining)
@@ -42,7 +42,7 @@ import Testing
                 == "measuring: 3s of 1m30s")
     }
 
-    @Test func `a line is cut before a terminal would begin another`() {
+    @Test func `a status line is truncated so that the terminal does not wrap it`() {
         #expect(StatusLine.truncate("saved 40 MiB", columns: 13) == "saved 40 MiB")
         #expect(StatusLine.truncate("saved 40 MiB", columns: 12) == "saved 40 Mi")
         #expect(StatusLine.truncate("saved 40 MiB", columns: 1) == "")
@@ -56,7 +56,7 @@ import Testing
         var all: [String] { lines.withLock { $0 } }
     }
 
-    @Test func `a log hears of it now and then`() {
+    @Test func `progress is logged at the configured interval`() {
         let lines = Lines()
         var rare = ProgressReporter(every: .seconds(3_600)) { lines.add($0) }
         rare.show("did", 0)
@@ -67,7 +67,7 @@ import Testing
         #expect(lines.all.count == 2 && lines.all[0] == "did 0 B" && lines.all[1].hasPrefix("did 1.0 TiB, "))
     }
 
-    @Test func `also while a call keeps the thread`() {
+    @Test func `progress is logged while a call blocks the thread`() {
         let lines = Lines()
         let progress = ProgressReporter(every: .milliseconds(1)) { lines.add($0) }
         let response = progress.during("waiting") {

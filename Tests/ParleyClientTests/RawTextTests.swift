@@ -11,11 +11,11 @@ import Testing
             // The characters used to escape invalid bytes.
             Array("\u{10FF7F}\u{10FF80}\u{10FFE9}\u{10FFFF}".utf8),
         ] as [[UInt8]])
-    func `any bytes come back`(bytes: [UInt8]) {
+    func `arbitrary bytes round-trip through a raw string`(bytes: [UInt8]) {
         #expect(String(rawBytes: bytes).rawBytes == bytes)
     }
 
-    @Test func `so do bytes by chance`() {
+    @Test func `random bytes round-trip through a raw string`() {
         var suffix = SystemRandomNumberGenerator()
         for _ in 0..<2_000 {
             let bytes =
@@ -26,13 +26,13 @@ import Testing
         }
     }
 
-    @Test func `text stays text`() {
+    @Test func `valid UTF-8 is unchanged in a raw string`() {
         #expect(String(rawBytes: Array("caf\u{e9}".utf8)) == "caf\u{e9}")
         #expect(String(rawBytes: Array("caf\u{e9}".utf8)).isValidUTF8)
         #expect(!String(rawBytes: [0xe9]).isValidUTF8)
     }
 
-    @Test func `bytes stand in a request as they were given`() {
+    @Test func `non-UTF-8 bytes are percent-encoded unchanged in a request`() {
         let text = String(rawBytes: [0x61, 0xe9])
         #expect(ParleyRequest.path("/locks", text) == "/locks/a%E9")
         #expect(ParleyRequest("GET", "/watch", query: [("prefix", text)]).target == "/watch?prefix=a%E9")

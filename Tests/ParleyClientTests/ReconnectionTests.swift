@@ -28,7 +28,7 @@ import Testing
             ])
     }
 
-    @Test func `slow failures do not end a client before it has tried every endpoint`() throws {
+    @Test func `a client tries every endpoint before giving up, even if failures are slow`() throws {
         let nodes = try endpoints("http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3")
         var reconnection = Reconnection(endpoints: nodes, timeout: .seconds(5)) { _ in }
         let start = ContinuousClock.now
@@ -41,7 +41,7 @@ import Testing
         #"{"error":{"status":503,"code":"no_quorum"}}"#, #"{"error":{"status":429,"code":"slow_consumer"}}"#,
         #"{"bye":"shutting_down"}"#,
     ])
-    func `a stream that a node ends resumes at the next one`(lastLine: String) throws {
+    func `a watch stream ended by one node resumes at the next node`(lastLine: String) throws {
         let first = try FakeEndpoint(.response(200, body: #"{"bookmark":7}"# + "\n" + lastLine + "\n"))
         let second = try FakeEndpoint(.response(200, body: Self.change))
         defer { for node in [first, second] { node.stop() } }

@@ -2,7 +2,7 @@ import ParleyClient
 import Testing
 
 @Suite struct ResourcePathTests {
-    @Test func `a name is one segment of a path, whatever is in it`() {
+    @Test func `a resource name is escaped into a single path segment`() {
         #expect(ParleyRequest.path("/queues", "mail") == "/queues/mail")
         #expect(ParleyRequest.path("/queues", "a/b c", "/ack") == "/queues/a%2Fb%20c/ack")
         #expect(ParleyRequest.path("/barriers", ".") == "/barriers/%2E")

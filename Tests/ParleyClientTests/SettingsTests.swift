@@ -24,12 +24,12 @@ private func environment(_ variables: [String: String]) -> Environment {
 
 /// These tests are generated from the options of `parley serve`, so they cover new ones.
 @Suite struct NodeSettingsTests {
-    @Test func `the options are found`() {
+    @Test func `the serve command's options are discovered`() {
         #expect(options.count > 25)
         #expect(options.filter(\.isFlag).map(\.variable).contains("PARLEY_ALLOW_INSECURE"))
     }
 
-    @Test func `the variable of every option is read`() throws {
+    @Test func `every option's environment variable is read`() throws {
         let read = Mutex<Set<String>>([])
         try configure(
             Environment { name in
@@ -40,7 +40,7 @@ private func environment(_ variables: [String: String]) -> Environment {
     }
 
     @Test(arguments: options.filter(\.isFlag).map(\.variable))
-    func `the variable of every flag is parsed as a boolean`(variable: String) {
+    func `every flag's environment variable is parsed as a boolean`(variable: String) {
         let error = #expect(throws: CommandFailure.self) { try configure(environment([variable: "maybe"])) }
         #expect(error?.code == .usage && error?.message.contains(variable) == true)
     }
@@ -49,7 +49,7 @@ private func environment(_ variables: [String: String]) -> Environment {
         (true, ["true", "1", "yes", "on", "TRUE", "On", "true\r"]),
         (false, ["false", "0", "no", "off", "False", "NO", "false ", ""]),
     ])
-    func `booleans mean what they say`(expected: Bool, texts: [String]) throws {
+    func `common spellings of true and false are accepted`(expected: Bool, texts: [String]) throws {
         for text in texts {
             let variables = environment(
                 ["PARLEY_ALLOW_INSECURE": text, "PARLEY_ENABLE_FAULTS": text, "PARLEY_EXIT_WITH_STDIN": text])
@@ -70,11 +70,13 @@ private func environment(_ variables: [String: String]) -> Environment {
         ("PARLEY_DATA_DIR", "d\r", "line end"), ("PARLEY_ALLOW_HOST", ",", "any host"),
         ("PARLEY_BACKUP_EVERY", "1h", "--backup-to"),
     ])
-    func `a setting that misses its purpose is reported`(name: String, value: String, text: String) throws {
+    func `a setting that is unlikely to work as intended causes a warning`(
+        name: String, value: String, text: String
+    ) throws {
         #expect(try Serve.parse([]).warnings(environment([name: value])).map { $0.contains(text) } == [true])
     }
 
-    @Test func `values are accepted as other programs write them`() throws {
+    @Test func `settings accept the units, case and whitespace that other programs use`() throws {
         let configuration = try configure(
             environment([
                 "PARLEY_MEMORY_LIMIT": "1Gi", "PARLEY_SNAPSHOT_LOG_SIZE": "512MB", "PARLEY_LOG_LEVEL": "WARN",
@@ -97,14 +99,16 @@ private func environment(_ variables: [String: String]) -> Environment {
         ("PARLEY_DATA-DIR", "PARLEY_DATA_DIR"), ("PARLEY_PORT", "PARLEY_LISTEN"),
         ("PARLEY_TOKENFILE", "PARLEY_TOKEN_FILE"),
     ])
-    func `the right name is suggested, and the value is not shown`(name: String, meant suggestion: String) {
+    func `a misspelled variable gets a suggestion, and its value is not shown`(
+        name: String, meant suggestion: String
+    ) {
         #expect(
             warnings("\(name)=secret") == [
                 "the environment variable \(name) is unknown and ignored; did you mean \(suggestion)?"
             ])
     }
 
-    @Test func `a name like no other gets no suggestion`() {
+    @Test func `an unknown variable with no similar name gets no suggestion`() {
         #expect(
             warnings("PARLEY_XYZZY=1") == ["the environment variable PARLEY_XYZZY is unknown and ignored"])
     }
@@ -115,7 +119,9 @@ private func environment(_ variables: [String: String]) -> Environment {
         "PARLEY_0_SERVICE_PORT=7070", "PARLEY_0_PORT=udp://10.0.0.1:7070", "PARLEY_FENCING_TOKEN=3",
         "PARLEY_AUTH_TOKEN=t", "PARLEY_TLS_CLIENT_CA=f", "PARLEYS=1", "HOME=/",
     ])
-    func `service links and known variables are not reported`(line: String) { #expect(warnings(line) == []) }
+    func `Kubernetes service links and known variables are not reported`(line: String) {
+        #expect(warnings(line) == [])
+    }
 }
 
 @Suite struct RepeatedOptionTests {
@@ -127,7 +133,7 @@ private func environment(_ variables: [String: String]) -> Environment {
         "--cluster n1=a:1,n2=b:1 --cluster n1=c:1", "--join a:1 --join b:1", "--name a --name=b",
         "--tls-client-ca a --tls-client-ca b",
     ])
-    func `an override wins with a warning`(line: String) {
+    func `a repeated option warns that only the last value is used`(line: String) {
         let name = String(line.prefix { $0 != " " })
         #expect(warnings(line) == [name + " is given 2 times; only the last value is used"])
     }
@@ -136,11 +142,11 @@ private func environment(_ variables: [String: String]) -> Environment {
         "--name a --name a", "--allow-host a --allow-host b", "--enable-faults --enable-faults --name a",
         "--name a -- --name b",
     ])
-    func `there is no warning if nothing is dropped`(line: String) {
+    func `a repeated option causes no warning if no value is dropped`(line: String) {
         #expect(warnings(line) == [])
     }
 
-    @Test func `a client command follows the same rules`() throws {
+    @Test func `a client command also warns about repeated options and uses the last value`() throws {
         let node = try FakeEndpoint(.response(404, body: #"{"code":"key_not_found"}"#))
         defer { node.stop() }
         var errors = ""
@@ -157,7 +163,7 @@ private func environment(_ variables: [String: String]) -> Environment {
 }
 
 @Suite struct PasswordLineTests {
-    @Test func `loses the marks of a Windows file, but no spaces`() throws {
+    @Test func `a password line loses its byte order mark and carriage return, but keeps spaces`() throws {
         let password = try Password(line: Array("\u{feff} pass word \r".utf8))
         #expect(password.text == " pass word " && password.verbatim == "\u{feff} pass word \r")
         #expect(try Password(line: Array("password".utf8)).verbatim == nil)
@@ -166,7 +172,7 @@ private func environment(_ variables: [String: String]) -> Environment {
     @Test(
         arguments: [([0xff, 0xfe, 97, 0], "UTF-16"), ([0xe9], "UTF-8"), ([13], "no password")]
             as [([UInt8], String)])
-    func `names what is wrong`(line: [UInt8], cause: String) {
+    func `an invalid password line is rejected with its cause`(line: [UInt8], cause: String) {
         let error = #expect(throws: CommandFailure.self) { try Password(line: line) }
         #expect(error?.message.contains(cause) == true)
     }

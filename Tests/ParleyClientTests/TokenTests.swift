@@ -7,7 +7,7 @@ import Testing
 @testable import ParleyClient
 
 @Suite(.timeLimit(.minutes(1))) struct `Tokens` {
-    @Test func `go with every call, to the node that a call is sent on to as well`() throws {
+    @Test func `the token is sent with every request, including after a redirect`() throws {
         let home = try FakeEndpoint(.response(200, body: "{}"))
         let node = try FakeEndpoint(
             .response(200, body: "{}"), .response(307, fields: ["Location: \(home.url)/state"]))
@@ -28,7 +28,7 @@ import Testing
         #expect(stranger.requests.allSatisfy { !$0.contains("Authorization") })
     }
 
-    @Test func `come from a file or from the environment, and a file that is named counts more`() throws {
+    @Test func `the token is read from a file or the environment, and an explicit file wins`() throws {
         let file = "/tmp/parley-token-\(getpid())"
         defer { unlink(file) }
         try PrivateFile.write("parley-c-d\n", to: file)

@@ -7,7 +7,7 @@ import Testing
 @testable import ParleyClient
 
 @Suite struct TailTests {
-    @Test func `the end of an output is kept, from a whole character on`() {
+    @Test func `the tail buffer keeps the end of the output, starting at a character boundary`() {
         var tail = TailBuffer(limit: 5)
         tail.append(Array("abc".utf8))
         #expect(tail.suffix() == Array("abc".utf8) && !tail.isTruncated)
@@ -32,7 +32,7 @@ import Testing
         #"{"id":"t-7","kind":"k","payload":{"n": 1.50},"attempt":1,"max_attempts":3,"#
         + #""token":9,"deadline":"x","timeout_ms":3000}"#
 
-    @Test func `a task comes with its payload as it was sent`() throws {
+    @Test func `a claimed task carries its payload byte for byte`() throws {
         let node = try FakeEndpoint(
             .response(200, body: task), .response(204), .response(503), .response(400))
         defer { node.stop() }
@@ -56,7 +56,7 @@ import Testing
         #expect(node.requests[0].lowercased().contains("idempotency-key: k1"))
     }
 
-    @Test func `what became of a task is told again elsewhere, under the same key`() throws {
+    @Test func `a task result is retried at another node with the same idempotency key`() throws {
         let (dead, node) = (try FakeEndpoint(.close), try FakeEndpoint(.response(200, body: "{}")))
         defer {
             dead.stop()

@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct MailboxTests {
-    @Test func `a full mailbox refuses, and a drained one has room again`() throws {
+    @Test func `a full mailbox rejects posts and accepts them again after a drain`() throws {
         let mailbox = try Mailbox<Int>(capacity: 2)
         #expect(mailbox.post(1))
         #expect(mailbox.post(2))
@@ -24,7 +24,7 @@ import Testing
         #expect(batch.isEmpty)
     }
 
-    @Test func `the bell rings in the poller while something waits, and not after a drain`() throws {
+    @Test func `the wakeup descriptor is readable while items are queued, and not after a drain`() throws {
         let mailbox = try Mailbox<Int>(capacity: 10)
         var poller = try Poller()
         try poller.add(mailbox.wakeup.descriptor, token: 42, for: .read)
@@ -124,7 +124,7 @@ private final class Running: Sendable {
         #expect(said == ["a-name-that-is- 3", "gone"])
     }
 
-    @Test func `a thread's priority is its own, and signals pass it by`() throws {
+    @Test func `a thread can lower its own priority, and blocks SIGTERM but not SIGSEGV`() throws {
         let out = try Mailbox<String>(capacity: 10)
         let thread = try startThread(named: "low", owning: out) { out in
             do {
@@ -144,7 +144,7 @@ private final class Running: Sendable {
         #expect(getpriority(Int32(PRIO_PROCESS.rawValue), 0) != 7)
     }
 
-    @Test func `a thread that nobody joins runs to its end`() throws {
+    @Test func `a thread that is never joined runs to completion`() throws {
         let out = try Mailbox<Int>(capacity: 1)
         do { _ = try startThread(named: "alone", owning: out) { _ = $0.post(1) } }
         var said: [Int] = []

@@ -42,20 +42,20 @@ import Testing
     }
 
     @Test(arguments: ["", "host", "host:", "host:x", "host:-1", "host:65536", "::1:80", "1:2:3", "host:+1"])
-    func `what is not an address is refused in words`(text: String) {
+    func `a malformed address is rejected with a descriptive error`(text: String) {
         #expect(SocketAddress.split(text) == nil)
         let error = #expect(throws: ListenError.self) { _ = try TCPListener(on: text) }
         #expect(error?.description == "\"\(text)\" is not an address of the form host:port")
     }
 
-    @Test func `a taken port is told in words`() throws {
+    @Test func `a port that is in use produces a descriptive error`() throws {
         let first = try TCPListener(on: "127.0.0.1:0")
         let address = first.address.description
         let error = #expect(throws: ListenError.self) { _ = try TCPListener(on: address) }
         #expect(error?.description == "cannot listen on \(address): the address is in use by another process")
     }
 
-    @Test func `every address of the machine serves both families`() throws {
+    @Test func `a wildcard listener accepts both IPv4 and IPv6`() throws {
         let listener = try TCPListener(on: ":0")
         for host in ["127.0.0.1", "[::1]"] {
             guard let client = try? Descriptor.connected(to: "\(host):\(listener.address.port)") else {
@@ -72,7 +72,7 @@ import Testing
         }
     }
 
-    @Test func `reads and writes never block, and each end is told apart`() throws {
+    @Test func `reads and writes never block, and each way a stream can end is distinguished`() throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
         guard case .wouldBlock = listener.accept() else {
             Issue.record("a connection from nowhere")
@@ -96,7 +96,7 @@ import Testing
         #expect(sent > 0)
     }
 
-    @Test func `a reset is told, and writing after it is no signal`() throws {
+    @Test func `a reset is reported, and a later write returns EPIPE without a signal`() throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
         let client = try Descriptor.connected(to: listener.address.description)
         guard let server = accept(listener) else {
@@ -109,7 +109,7 @@ import Testing
         #expect(send("x", on: server) == .broken(EPIPE))
     }
 
-    @Test func `the poller reports levels with the caller's tokens`() throws {
+    @Test func `the poller is level-triggered and reports the caller's tokens`() throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
         var poller = try Poller()
         try poller.add(listener.descriptor, token: 1, for: .read)
@@ -159,7 +159,7 @@ import Testing
         #expect(Clock.now() < start + .seconds(2))
     }
 
-    @Test func `a process without descriptors is told so, and goes on when it has some`() async {
+    @Test func `accept reports descriptor exhaustion and recovers when the limit is raised`() async {
         await #expect(processExitsWith: .success) {
             let listener = try TCPListener(on: "127.0.0.1:0")
             let client = try Descriptor.connected(to: listener.address.description)
@@ -172,7 +172,7 @@ import Testing
         }
     }
 
-    @Test func `the kernel tells when the other side was last heard`() throws {
+    @Test func `a socket reports the time since data was last received`() throws {
         let listener = try TCPListener(on: "127.0.0.1:0")
         let client = try Descriptor.connected(to: listener.address.description)
         guard let server = accept(listener) else {
@@ -186,7 +186,7 @@ import Testing
         #expect(server.silence < .milliseconds(50))
     }
 
-    @Test func `a listener can end without resetting anybody`() throws {
+    @Test func `a listener can shut down without resetting any client`() throws {
         func begin(_ port: UInt16) -> Descriptor {
             let kind = Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue)
             let socket = Descriptor(owning: Glibc.socket(AF_INET, kind, 0))

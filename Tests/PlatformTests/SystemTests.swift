@@ -4,7 +4,7 @@ import Primitives
 import Testing
 
 @Suite struct SystemTests {
-    @Test func `an interrupted call is made again`() throws {
+    @Test func `a system call interrupted by EINTR is retried`() throws {
         var calls = 0
         let response = try systemCall("test") { () -> Int32 in
             calls += 1
@@ -15,7 +15,7 @@ import Testing
         #expect(calls == 3)
     }
 
-    @Test func `a failed call says its name, its number and the system's words`() {
+    @Test func `a system call error includes the call's name, errno and message`() {
         let error = #expect(throws: SystemError.self) {
             try systemCall("bind") { () -> Int32 in
                 errno = EADDRINUSE
@@ -25,7 +25,7 @@ import Testing
         #expect(error?.description == "bind: Address already in use (errno \(EADDRINUSE))")
     }
 
-    @Test func `a lost descriptor stops the process`() async {
+    @Test func `using or closing an invalid descriptor traps`() async {
         await #expect(processExitsWith: .failure) {
             try systemCall("write") { write(9999, "x", 1) }
         }
@@ -36,7 +36,7 @@ import Testing
         }
     }
 
-    @Test func `a descriptor is closed when its owner is done, unless it was given away`() throws {
+    @Test func `a descriptor is open while owned and stays open after it is released`() throws {
         var number: Int32
         do {
             let descriptor = try Files.open("/dev/null", .read)
@@ -49,7 +49,7 @@ import Testing
         close(number)
     }
 
-    @Test func `the clocks agree with each other`() {
+    @Test func `the monotonic and wall clocks advance together`() {
         let before = Clock.now()
         let wall = Clock.wallTime()
         usleep(20_000)
@@ -59,14 +59,14 @@ import Testing
         #expect(Clock.threadTime() > .zero)
     }
 
-    @Test func `randomness differs`() {
+    @Test func `random bytes and seeds differ between calls`() {
         #expect(Entropy.bytes(0).isEmpty)
         #expect(Entropy.bytes(32).count == 32)
         #expect(Entropy.bytes(32) != Entropy.bytes(32))
         #expect(Entropy.seed() != Entropy.seed())
     }
 
-    @Test func `a requested end comes as a value`() async {
+    @Test func `SIGTERM and SIGINT are delivered as values through the signal source`() async {
         await #expect(processExitsWith: .success) {
             let signals = try SignalSource()
             guard signals.next() == nil else { exit(2) }
@@ -83,7 +83,7 @@ import Testing
         }
     }
 
-    @Test func `writing to a broken pipe is an error, not an end`() async {
+    @Test func `writing to a broken pipe returns EPIPE instead of killing the process`() async {
         await #expect(processExitsWith: .success) {
             SignalSource.ignoreBrokenPipes()
             var ends: [Int32] = [0, 0]
@@ -95,7 +95,7 @@ import Testing
 }
 
 @Suite struct FileTests {
-    @Test func `files keep what is written, and folders what is renamed`() throws {
+    @Test func `files can be written, read back and renamed in nested directories`() throws {
         let directory = "/tmp/parley-files-\(Entropy.seed())"
         try Files.createDirectory("\(directory)/a/b")
         try Files.createDirectory("\(directory)/a/b")
@@ -128,7 +128,7 @@ import Testing
         #expect(throws: SystemError(code: ENOENT, call: "opendir")) { try Files.list("\(directory)/none") }
     }
 
-    @Test func `a process may have more descriptors than it began with, up to a limit`() async {
+    @Test func `the descriptor limit can be raised up to the hard limit`() async {
         await #expect(processExitsWith: .success) {
             var limit = rlimit(rlim_cur: 200, rlim_max: 300)
             setrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit)

@@ -14,7 +14,9 @@ import Testing
 
     @Test(arguments: [
         ("127.0.0.1:0", "127.0.0.1:0"), ("[::1]:0", "[::1]:0"), (":0", "127.0.0.1:0"), ("127.0.0.1:0", ":0"),
-    ]) func `datagrams go both ways, also between the families`(_ one: String, _ two: String) throws {
+    ]) func `datagrams are exchanged in both directions, also across address families`(
+        _ one: String, _ two: String
+    ) throws {
         let a = try UDPSocket(on: one)
         let b = try UDPSocket(on: two)
         let host = one.hasPrefix("[") ? "[::1]" : "127.0.0.1"
@@ -33,7 +35,7 @@ import Testing
         #expect(nothing == nil)
     }
 
-    @Test func `what does not fit is told by its length`() throws {
+    @Test func `a truncated datagram reports its full length, and an oversized one is not sent`() throws {
         let a = try UDPSocket(on: "127.0.0.1:0")
         let b = try UDPSocket(on: "127.0.0.1:0")
         var buffer = [UInt8](repeating: 0, count: 4)
@@ -45,7 +47,7 @@ import Testing
         #expect(!isTooLong)
     }
 
-    @Test func `that nobody receives a datagram spoils no other one`() throws {
+    @Test func `a datagram sent to a closed port does not affect later ones`() throws {
         let a = try UDPSocket(on: "127.0.0.1:0")
         let b = try UDPSocket(on: "127.0.0.1:0")
         let gone = try SocketAddress.resolve("127.0.0.1:1")
@@ -59,7 +61,7 @@ import Testing
         #expect(nothing == nil)
     }
 
-    @Test func `a place that is taken, and one that is none, are named`() throws {
+    @Test func `binding reports an address that is in use or malformed`() throws {
         let a = try UDPSocket(on: "127.0.0.1:0")
         let index = "127.0.0.1:\(a.address.port)"
         func rejection(_ index: String) -> ListenError? {
@@ -77,7 +79,7 @@ import Testing
     private struct Unexpected: Error {}
 
     @Test(arguments: ["127.0.0.1:0", ":0"])
-    func `batches go to several receivers, and one that can't be sent spoils no other one`(on: String) throws
+    func `a batch reaches several receivers, and one failed send does not affect the rest`(on: String) throws
     {
         let a = try UDPSocket(on: on)
         let even = try UDPSocket(on: "127.0.0.1:0")

@@ -2,7 +2,7 @@ import Primitives
 import Testing
 
 @Suite struct FIFOTests {
-    @Test func `what comes first leaves first, however many wait`() {
+    @Test func `elements are dequeued in insertion order at any queue length`() {
         var line = FIFO<Int>()
         var (entered, left) = (0, 0)
         for round in 0..<200 {

@@ -2,12 +2,12 @@ import Primitives
 import Testing
 
 @Suite struct ChecksumTests {
-    @Test func `the check value of RFC 3720`() {
+    @Test func `CRC32C matches the RFC 3720 check values`() {
         #expect(CRC32C.checksum(Array("123456789".utf8)) == 0xe306_9283)
         #expect(CRC32C.checksum([UInt8](repeating: 0, count: 32)) == 0x8a91_36aa)
     }
 
-    @Test func `a checksum may be taken in pieces`() {
+    @Test func `a checksum can be computed incrementally`() {
         let bytes = (0..<100).map { UInt8($0) }
         for cut in 0...100 {
             let first = CRC32C.checksum(bytes[..<cut])
@@ -19,7 +19,7 @@ import Testing
 @Suite struct ByteCodingTests {
     static let numbers: [UInt64] = [0, 1, 127, 128, 16_383, 16_384, 1 << 32, .max - 1, .max]
 
-    @Test(arguments: numbers) func `varints come back`(_ number: UInt64) throws {
+    @Test(arguments: numbers) func `varints round-trip`(_ number: UInt64) throws {
         var writer = ByteWriter()
         writer.varint(number)
         var reader = ByteReader(writer.bytes)
@@ -30,13 +30,13 @@ import Testing
     @Test(arguments: [
         [0x80], [0x80, 0x00], [UInt8](repeating: 0xff, count: 10), [UInt8](repeating: 0xff, count: 11),
     ])
-    func `cut, overlong and too large varints are refused`(_ bytes: [UInt8]) {
+    func `truncated, overlong and overflowing varints are rejected`(_ bytes: [UInt8]) {
         var reader = ByteReader(bytes)
         #expect(throws: ByteReaderError.self) { try reader.varint() }
     }
 
     @Test(arguments: [0, 1, -1, 63, -64, .max, .min] as [Int64])
-    func `signed numbers come back`(_ number: Int64) throws {
+    func `signed integers round-trip`(_ number: Int64) throws {
         var writer = ByteWriter()
         writer.signed(number)
         writer.fixed(number)
@@ -45,7 +45,7 @@ import Testing
         #expect(try reader.fixed(Int64.self) == number)
     }
 
-    @Test func `every cut of a message is refused, never trapped on`() throws {
+    @Test func `every truncation of a message throws an error instead of trapping`() throws {
         var writer = ByteWriter()
         writer.string("naïve")
         writer.sized([1, 2, 3])
@@ -68,7 +68,9 @@ import Testing
         ("foobar", "Zm9vYmFy"),
     ]
 
-    @Test(arguments: vectors) func `the vectors of RFC 4648`(_ plain: String, _ coded: String) {
+    @Test(arguments: vectors) func `base64 matches the RFC 4648 test vectors`(
+        _ plain: String, _ coded: String
+    ) {
         var output: [UInt8] = []
         Base64.encode(Array(plain.utf8), into: &output)
         #expect(String(decoding: output, as: UTF8.self) == coded)
@@ -76,13 +78,13 @@ import Testing
     }
 
     @Test(arguments: ["Z", "Zg", "Zg=", "Zh==", "Zm9=", "=Zg=", "Zg==Zg==", "Zm9v\n", "Z===", "Zm-v"])
-    func `anything but canonical base 64 is refused`(_ text: String) {
+    func `non-canonical base64 is rejected`(_ text: String) {
         #expect(Base64.decode(Array(text.utf8)) == nil)
     }
 }
 
 @Suite struct TimeTests {
-    @Test func `civil dates`() {
+    @Test func `wall-clock times are formatted as RFC 3339 and HTTP dates`() {
         #expect(WallTime(milliseconds: 0).rfc3339 == "1970-01-01T00:00:00.000Z")
         #expect(WallTime(milliseconds: 1_795_344_753_120).rfc3339 == "2026-11-22T10:52:33.120Z")
         #expect(WallTime(milliseconds: 951_782_400_000).rfc3339 == "2000-02-29T00:00:00.000Z")
@@ -90,7 +92,7 @@ import Testing
         #expect(WallTime(milliseconds: -1).rfc3339 == "1969-12-31T23:59:59.999Z")
     }
 
-    @Test func `the end of time is not passed`() {
+    @Test func `adding to an instant saturates at Instant.never`() {
         #expect(Instant.never + .seconds(1) == .never)
         #expect(Instant.zero + .milliseconds(5) == Instant(nanoseconds: 5_000_000))
     }
@@ -103,7 +105,7 @@ import Testing
         #expect(RequestID(high: 1 << 16, low: 0).description < RequestID(high: 2 << 16, low: 0).description)
     }
 
-    @Test func `a seed gives one sequence`() {
+    @Test func `the same seed produces the same random sequence`() {
         var a = SeededRandom(seed: 42)
         var b = SeededRandom(seed: 42)
         for _ in 0..<100 { #expect(a.next() == b.next()) }

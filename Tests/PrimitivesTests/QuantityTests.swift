@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test(arguments: ["", "h", "1h30", "30m1h", "1m1m", "1M", "1y", "-1s", "1,5s", "1h 30m", "1.2.3s", "1e3"])
-    func `ambiguous or malformed durations are refused`(text: String) {
+    func `ambiguous or malformed durations are rejected`(text: String) {
         #expect(Instant.TimeAmount(parsing: Array(text.utf8)) == nil)
     }
 
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: ["", "Gi", "-1", "1.5", "1,5G", "1GG", "1Gbit", "9223372036854775808", "99999999999T"])
-    func `malformed or huge sizes are refused`(text: String) {
+    func `malformed or overflowing sizes are rejected`(text: String) {
         #expect(parseByteCount(Array(text.utf8)) == nil)
     }
 }
@@ -44,14 +44,14 @@ import Testing
     @Test(arguments: [
         "a-1", "a-1 \n", "a-1\r\n", "a-1\n   \n", "\ta-1\u{a0}", "\u{feff}a-1\r\n", "a-1\u{200b}",
     ])
-    func `is the same in every encoding`(text: String) {
+    func `a secret is trimmed and decoded identically from UTF-8, UTF-16LE and UTF-16BE`(text: String) {
         let units = Array(text.utf16)
         let little = units.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
         let big = units.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
         for bytes in [Array(text.utf8), little, big] { #expect(secretText(bytes) == "a-1") }
     }
 
-    @Test func `keeps the lines of concatenated files, and may be empty`() {
+    @Test func `secret text keeps the lines of concatenated files and may be empty`() {
         #expect(secretText(Array("\u{feff}a\n\u{feff}b\n".utf8)) == "a\nb")
         for bytes in [[], [0], [0xff, 0xfe], [10]] as [[UInt8]] { #expect(secretText(bytes) == "") }
     }

@@ -6,7 +6,7 @@ import Testing
         TraceContext(traceparent: Array("x\(text)".utf8)[1...], state: state)
     }
 
-    @Test func `a traceparent is read and written`() throws {
+    @Test func `a traceparent is parsed and serialized`() throws {
         let text = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
         let trace = try #require(read(text, state: "congo=t61rcWkgMzE"))
         #expect(trace.traceHigh == 0x4bf9_2f35_77b3_4da6 && trace.traceLow == 0xa3ce_929d_0e0e_4736)
@@ -24,7 +24,9 @@ import Testing
         ("01-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-09", "01"),
         ("cc-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01-what-the-future-will-be-like", "01"),
         ("fe-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01-", "01"),
-    ]) func `what is not known of it is left`(_ text: String, _ flags: String) {
+    ]) func `unknown traceparent versions, flags and trailing fields are ignored`(
+        _ text: String, _ flags: String
+    ) {
         #expect(
             read(text)?.traceparent == "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-\(flags)")
     }
@@ -47,7 +49,7 @@ import Testing
         "0.-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01",
         "01-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01.more",
         "01-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-0",
-    ]) func `what is none is not taken for one`(_ text: String) { #expect(read(text) == nil) }
+    ]) func `a malformed traceparent is rejected`(_ text: String) { #expect(read(text) == nil) }
 
     @Test func `half of a trace id may be zero`() {
         for id in ["00000000000000000000000000000001", "00000000000000010000000000000000"] {
@@ -55,7 +57,7 @@ import Testing
         }
     }
 
-    @Test func `a state is printable and of 512 bytes at most`() {
+    @Test func `a tracestate must be printable ASCII of at most 512 bytes`() {
         let longest = String(repeating: "a", count: 512)
         #expect(
             TraceContext.isState("") && TraceContext.isState("a=1,\tb=~ 2") && TraceContext.isState(longest))
@@ -65,7 +67,7 @@ import Testing
         }
     }
 
-    @Test func `a hop has a span of its own in the same trace`() throws {
+    @Test func `a child context has its own span id in the same trace`() throws {
         let trace = try #require(
             read("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01", state: "a=1"))
         #expect(trace.child(0xabc).traceparent == "00-0af7651916cd43dd8448eb211c80319c-0000000000000abc-01")

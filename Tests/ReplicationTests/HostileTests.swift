@@ -41,7 +41,7 @@ struct HostileTests {
     }
 
     @Test(arguments: [UInt64](0..<4))
-    func `no message stops a node, whatever its role`(_ seed: UInt64) {
+    func `no peer message crashes a node in any role`(_ seed: UInt64) {
         var generator = SeededRandom(seed: seed)
         for round in 0..<60 {
             var owner = ReplicaHarness()
@@ -80,7 +80,7 @@ struct HostileTests {
         }
     }
 
-    @Test func `a forwarded command that is none is refused by the store, not by the log`() {
+    @Test func `a malformed forwarded command is appended to the log but rejected by the store`() {
         var owner = ReplicaHarness()
         owner.lead()
         var broken = owner.command(5)

@@ -5,7 +5,7 @@ import Store
 import Testing
 
 struct LongChangeTests {
-    @Test func `what a turn has to say leaves before a command that changes many keys`() {
+    @Test func `a turn's output is sent before a command that changes many keys is applied`() {
         var limits = Replica.Limits()
         limits.changesPerTurn = 2
         var owner = ReplicaHarness(limits: limits)
@@ -25,7 +25,7 @@ struct LongChangeTests {
         #expect(owner.replica.keyspace.count == 1)
     }
 
-    @Test func `deleted keys are put into history a few in a turn, and others are answered meanwhile`() {
+    @Test func `deleted keys move to history in batches while other requests are served`() {
         var store = Store.Limits()
         store.deletionBatchSize = 2
         var limits = Replica.Limits()

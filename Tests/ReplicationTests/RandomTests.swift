@@ -41,7 +41,7 @@ struct RandomTests {
     }
 
     @Test(arguments: seeds)
-    func `whatever goes wrong, answers are true and nothing happens twice`(_ seed: UInt64) {
+    func `under random faults, responses are correct and no write is applied twice`(_ seed: UInt64) {
         var generator = SeededRandom(seed: seed)
         let cluster = makeCluster(&generator)
         let clients = Clients(cluster, seed: generator.next())

@@ -15,7 +15,7 @@ struct ReadTests {
             .readIndexResponse(token: request, index: index.map { LogIndex($0) }), from: NodeID(leader))
     }
 
-    @Test func `the reads of a turn share one question`() throws {
+    @Test func `the reads of one turn share one ReadIndex request`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         let effects = owner.turn(owner.read(1), owner.read(2), owner.read(3))
@@ -26,7 +26,7 @@ struct ReadTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `a leader's reads are answered by a round of heartbeats`() {
+    @Test func `a leader confirms its reads with one round of heartbeats`() {
         var owner = ReplicaHarness()
         owner.lead()
         let effects = owner.turn(owner.read(1), owner.read(2))
@@ -38,7 +38,7 @@ struct ReadTests {
         #expect(owner.turn(owner.message(.heartbeatResponse(round: 1), from: NodeID(3))).readable == [1, 2])
     }
 
-    @Test func `a single node answers at once`() {
+    @Test func `a single-node cluster serves reads at once and writes after a sync`() {
         var owner = ReplicaHarness(members: Configuration(voters: [ReplicaHarness.id]))
         for _ in 0..<4 {
             owner.turn(.timeout)
@@ -50,7 +50,7 @@ struct ReadTests {
         #expect(owner.sync().answered == [2])
     }
 
-    @Test func `reads that come while questions are under way share the next one, as soon as there is room`()
+    @Test func `reads queued at the in-flight limit share the next ReadIndex request`()
         throws
     {
         var limits = Replica.Limits()
@@ -66,7 +66,7 @@ struct ReadTests {
         #expect(owner.turn(response(owner, second, 1)).readable == [2, 3])
     }
 
-    @Test func `a read never waits for a question that was asked before it came`() throws {
+    @Test func `a read never uses a ReadIndex request that was sent before the read arrived`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         let first = try #require(owner.turn(owner.read(1)).readIndexRequests.first)
@@ -75,7 +75,7 @@ struct ReadTests {
         #expect(owner.turn(response(owner, second, 1)).readable == [2])
     }
 
-    @Test func `an unanswered question is asked again, and an answer to either will do`() throws {
+    @Test func `an unanswered ReadIndex request is retried, and either response releases the read`() throws {
         for answersFirst in [true, false] {
             var owner = ReplicaHarness()
             owner.follow()
@@ -90,7 +90,7 @@ struct ReadTests {
         }
     }
 
-    @Test func `a question that was lost is asked again after a pause`() throws {
+    @Test func `a ReadIndex request is retried after a delay when the leader is unreachable`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.read(1))
@@ -100,7 +100,7 @@ struct ReadTests {
         #expect(owner.wait(.milliseconds(5)).readIndexRequests.count == 1)
     }
 
-    @Test func `a read is released when enough has been applied`() throws {
+    @Test func `a read is released once the applied index reaches its read index`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         let request = try #require(owner.turn(owner.read(1)).readIndexRequests.first)
@@ -109,7 +109,7 @@ struct ReadTests {
         #expect(owner.turn(owner.append([owner.command(9)], from: NodeID(2), term: Term(1))).readable == [1])
     }
 
-    @Test func `a read that the leader's fall left open is asked of the next one`() throws {
+    @Test func `a follower's pending read is retried with the new leader`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.read(1))
@@ -119,7 +119,7 @@ struct ReadTests {
         #expect(owner.turn(response(owner, request, 2, from: 3)).readable == [1])
     }
 
-    @Test func `a leader that is deposed asks the next one for its reads`() throws {
+    @Test func `a deposed leader retries its pending reads with the new leader`() throws {
         var owner = ReplicaHarness()
         owner.lead()
         owner.turn(owner.read(1))
@@ -129,7 +129,7 @@ struct ReadTests {
         #expect(owner.turn(response(owner, request, 2, from: 3)).readable == [1])
     }
 
-    @Test func `a node that does not lead is asked again after a pause`() throws {
+    @Test func `a ReadIndex request rejected by a non-leader is retried after a delay`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         let request = try #require(owner.turn(owner.read(1)).readIndexRequests.first)
@@ -137,7 +137,7 @@ struct ReadTests {
         #expect(owner.wait(.milliseconds(5)).readIndexRequests.count == 1)
     }
 
-    @Test func `reads without an answer in time are refused, and why is told`() {
+    @Test func `a read that times out is rejected with noQuorum or noLeader`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.read(1, timeout: .milliseconds(400)))
@@ -150,7 +150,7 @@ struct ReadTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `a read that finds no leader waits for one, but not for long`() {
+    @Test func `a read waits at most two seconds for a leader to be known`() {
         var owner = ReplicaHarness()
         owner.turn(owner.read(1, timeout: .seconds(20)))
         #expect(owner.wait(.milliseconds(1_999)).rejectedReads.isEmpty)
@@ -168,7 +168,7 @@ struct ReadTests {
         #expect(refused.isEmpty)
     }
 
-    @Test func `nothing is due at once while reads and writes wait for a leader`() {
+    @Test func `the replica does not busy-loop while reads and writes wait for a leader`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.read(1), owner.put(2))
@@ -183,7 +183,7 @@ struct ReadTests {
         #expect(turns < 100, "woken \(turns) times in three seconds")
     }
 
-    @Test func `more reads than may wait are refused`() throws {
+    @Test func `reads beyond the pending limit are rejected as overloaded`() throws {
         var limits = Replica.Limits()
         limits.pendingReads = 2
         var owner = ReplicaHarness(limits: limits)

@@ -13,7 +13,7 @@ import Testing
                 deadline: owner.now + .seconds(10)))
     }
 
-    @Test func `without room deletions go on, of clients here and elsewhere`() {
+    @Test func `local and forwarded deletes are accepted when disk or memory is full`() {
         for isDisk in [true, false] {
             var owner = ReplicaHarness()
             owner.lead()
@@ -32,7 +32,7 @@ import Testing
         }
     }
 
-    @Test func `so many bytes are taken until memory is looked at again`() {
+    @Test func `writes are limited to the available bytes until the next memory report`() {
         var owner = ReplicaHarness()
         owner.lead()
         owner.turn(.memory(available: 250))
@@ -43,7 +43,7 @@ import Testing
         #expect(owner.turn(owner.put(4, "d", value)).rejected.isEmpty)
     }
 
-    @Test func `results go on without room until the reserve is used up, and deletions even then`() {
+    @Test func `with memory full, task results use the reserve, and deletes pass even after that`() {
         var owner = ReplicaHarness()
         owner.lead()
         owner.turn(.memory(available: 0))
@@ -59,7 +59,7 @@ import Testing
         #expect(effects.forwardRejections.map(\.requests) == [[ReplicaHarness.request(4)]])
     }
 
-    @Test func `an idle leader frees what was compacted, and sleeps then`() {
+    @Test func `an idle leader frees compacted history and then stops proposing`() {
         var owner = ReplicaHarness()
         owner.lead()
         for token in 1...100 {
@@ -76,7 +76,7 @@ import Testing
         #expect(owner.wait(.milliseconds(50)).appended.isEmpty)
     }
 
-    @Test func `a checkpoint that is wanted is written, after an entry if there was none since the last`() {
+    @Test func `a requested checkpoint is written, after a new entry if none followed the last one`() {
         var owner = ReplicaHarness()
         owner.lead()
         let first = owner.turn(.checkpointRequested).checkpoints

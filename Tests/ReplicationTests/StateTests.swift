@@ -14,7 +14,7 @@ struct CurrencyTests {
         return owner.message(.heartbeat(heartbeat), from: NodeID(2))
     }
 
-    @Test func `a node is current when it hears its leader and has applied what that has committed`() {
+    @Test func `a follower is current when it hears the leader and has applied its commit index`() {
         var owner = ReplicaHarness()
         #expect(owner.replica.currentAsOf == nil, "how old the copy on disk is, nobody knows")
         owner.follow()
@@ -27,7 +27,7 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == owner.now)
     }
 
-    @Test func `a heartbeat of a leader that has committed more does not make a node current`() {
+    @Test func `a heartbeat with an unapplied leader commit index does not make a node current`() {
         var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
@@ -39,7 +39,7 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == owner.now)
     }
 
-    @Test func `an old heartbeat does not make a node current that has heard of more`() {
+    @Test func `a stale heartbeat does not make a node current once it has seen a higher commit`() {
         var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
@@ -52,7 +52,7 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == heard)
     }
 
-    @Test func `a node that needs a snapshot is not current before it has it`() {
+    @Test func `a node that needs a snapshot is not current until the snapshot is loaded`() {
         var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
@@ -88,7 +88,7 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == owner.now)
     }
 
-    @Test func `a follower of a new leader is current only when that has committed in its term`() {
+    @Test func `a follower is current only after its new leader has committed in its term`() {
         var owner = ReplicaHarness()
         owner.follow()
         let heard = owner.now
@@ -101,7 +101,7 @@ struct CurrencyTests {
         #expect(owner.replica.currentAsOf == owner.now)
     }
 
-    @Test func `another node than the leader does not make a node current`() {
+    @Test func `a heartbeat from an older term does not make a node current`() {
         var owner = ReplicaHarness()
         owner.follow(term: 5)
         let heard = owner.now
@@ -139,8 +139,7 @@ struct CheckpointTests {
         return effects + owner.commit()
     }
 
-    @Test func `a checkpoint is due when the log has outgrown the limit and the data, one at a time`() throws
-    {
+    @Test func `checkpoints start one at a time, when the log outgrows both the limit and the data`() throws {
         var owner = ReplicaHarness(limits: small)
         owner.lead()
         #expect(write(&owner, bytes: 300).checkpoints.isEmpty)
@@ -153,7 +152,7 @@ struct CheckpointTests {
         #expect(owner.replica.checkpoint == first)
     }
 
-    @Test func `more data waits for more log`() {
+    @Test func `a larger data set needs more log growth before the next checkpoint`() {
         var owner = ReplicaHarness(limits: small)
         owner.lead()
         let effects = owner.turn(
@@ -166,7 +165,7 @@ struct CheckpointTests {
         #expect(write(&owner, bytes: 5_000).checkpoints.count == 1)
     }
 
-    @Test func `a checkpoint that failed is tried again later`() {
+    @Test func `a failed checkpoint is retried after more log growth`() {
         var owner = ReplicaHarness(limits: small)
         owner.lead()
         #expect(write(&owner, bytes: 1_200).checkpoints.count == 1)
@@ -175,7 +174,7 @@ struct CheckpointTests {
         #expect(write(&owner, bytes: 1_200).checkpoints.count == 1)
     }
 
-    @Test func `nothing is written twice while nothing is committed`() {
+    @Test func `no duplicate checkpoint is written while the commit index is unchanged`() {
         var owner = ReplicaHarness(limits: small)
         owner.follow()
         let reference = SnapshotReference(
@@ -188,7 +187,7 @@ struct CheckpointTests {
         #expect(owner.turn(news).checkpoints.map(\.position.index) == [LogIndex(2)])
     }
 
-    @Test func `a checkpoint that comes late does not replace a newer snapshot`() {
+    @Test func `a stale checkpoint does not replace a newer snapshot`() {
         var owner = ReplicaHarness()
         owner.follow()
         let (keyspace, reference) = snapshot(through: 40, term: 1)
@@ -204,7 +203,7 @@ struct CheckpointTests {
 }
 
 struct SnapshotTests {
-    @Test func `a snapshot takes the state's place, and the log goes on after it`() throws {
+    @Test func `a snapshot replaces the state, and the log continues after it`() throws {
         var owner = ReplicaHarness()
         owner.follow()
         let request = try #require(owner.turn(owner.read(1)).readIndexRequests.first)
@@ -224,7 +223,7 @@ struct SnapshotTests {
         #expect(owner.replica.keyspace.count == 2)
     }
 
-    @Test func `a snapshot that comes too late changes nothing`() {
+    @Test func `a snapshot older than the applied state is ignored`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.append([owner.command(1), owner.command(2)], from: NodeID(2), term: Term(1)))
@@ -234,7 +233,7 @@ struct SnapshotTests {
         #expect(owner.replica.keyspace.digest == digest)
     }
 
-    @Test func `what was forwarded may be in a snapshot, so its outcome is unknown`() {
+    @Test func `a forwarded write that a snapshot may include fails with an unknown outcome`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -244,7 +243,7 @@ struct SnapshotTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `what was forwarded in a later term than a snapshot's last entry is not in it`() {
+    @Test func `a write forwarded in a later term than a snapshot's last entry stays pending`() {
         var owner = ReplicaHarness()
         owner.follow(term: 5)
         owner.turn(owner.put(1))
@@ -255,7 +254,7 @@ struct SnapshotTests {
         #expect(effects.rejected.isEmpty)
     }
 
-    @Test func `entries beyond a snapshot that the log holds already are still applied`() {
+    @Test func `entries already in the log beyond a snapshot are still applied`() {
         var owner = ReplicaHarness()
         owner.follow()
         let (keyspace, reference) = snapshot(through: 4, term: 1)
@@ -269,7 +268,7 @@ struct SnapshotTests {
         #expect(owner.replica.keyspace.appliedIndex == LogIndex(6))
     }
 
-    @Test func `a snapshot may overtake what is committed but not yet applied`() {
+    @Test func `a snapshot may supersede committed entries that are not yet applied`() {
         var limits = Replica.Limits()
         limits.appliesPerTurn = 1
         var owner = ReplicaHarness(limits: limits)
@@ -286,7 +285,7 @@ struct SnapshotTests {
 }
 
 struct TurnTests {
-    @Test func `a long stretch of entries is applied in pieces, without a pause between`() {
+    @Test func `a long run of entries is applied in batches with no delay between them`() {
         var limits = Replica.Limits()
         limits.appliesPerTurn = 3
         var owner = ReplicaHarness(limits: limits)
@@ -300,7 +299,7 @@ struct TurnTests {
         #expect(owner.replica.deadline > owner.now)
     }
 
-    @Test func `entries are sent as far as the core asked, however small they are`() {
+    @Test func `many small entries are split into appends that cover the whole range without gaps`() {
         var owner = ReplicaHarness()
         owner.lead()
         let value = [UInt8](repeating: 1, count: 200)
@@ -317,7 +316,7 @@ struct TurnTests {
         #expect(next == LogIndex(6_002))
     }
 
-    @Test func `what is no longer in memory is read from the log on disk`() {
+    @Test func `entries evicted from the cache are read from the log on disk`() {
         var limits = Replica.Limits()
         limits.entryCacheBytes = 0
         var owner = ReplicaHarness(limits: limits)
@@ -338,7 +337,7 @@ struct TurnTests {
         #expect(reads.map(\.to) == [NodeID(3)])
     }
 
-    @Test func `what another node says in somebody else's name is not heard`() {
+    @Test func `a Raft message with a mismatched sender or recipient is ignored`() {
         var owner = ReplicaHarness()
         owner.follow()
         let message = Message(from: NodeID(2), to: ReplicaHarness.id, term: Term(9), body: .timeoutNow)
@@ -348,7 +347,7 @@ struct TurnTests {
         #expect(owner.replica.raft.term == Term(1))
     }
 
-    @Test func `notes and requests for a transfer come through`() {
+    @Test func `inbox messages and leadership transfer requests from peers are handled`() {
         var owner = ReplicaHarness()
         owner.lead()
         let note = InboxMessage(
@@ -372,7 +371,7 @@ struct EntryCacheTests {
         }
     }
 
-    @Test func `entries that are written again replace those that stood there and all after them`() {
+    @Test func `appending at a cached index replaces that entry and all later ones`() {
         var cache = EntryCache()
         cache.append(entries(5...9))
         cache.append(entries(7...7, term: 2))
@@ -385,7 +384,7 @@ struct EntryCacheTests {
         #expect(cache.firstIndex == LogIndex(100) && cache.count == 2)
     }
 
-    @Test func `a part is cut where its payloads fill the room, but not before the first entry`() {
+    @Test func `a range read stops at maxBytes but returns at least one entry`() {
         var cache = EntryCache()
         cache.append(entries(1...10))
         let all = LogIndex(1)..<LogIndex(11)
@@ -397,7 +396,7 @@ struct EntryCacheTests {
         #expect(cache.entries(in: LogIndex(4)..<LogIndex(4), maxBytes: 100) == [])
     }
 
-    @Test func `old entries go, but none that is not applied`() {
+    @Test func `trimming evicts old entries but never unapplied ones`() {
         var cache = EntryCache()
         for index in UInt64(1)...10_000 {
             cache.append(entries(index...index))

@@ -33,7 +33,7 @@ struct TimeOfDayTests {
         owner.replica.keyspace.tasks(limit: 9).tasks.map(\.state)
     }
 
-    @Test func `a task is due at its time, however long all nodes were down before`() {
+    @Test func `a task becomes ready at its wall-clock time despite cluster downtime`() {
         var owner = ReplicaHarness.alone()
         add(&owner, at: owner.wall.milliseconds + 18_000)
         live(&owner, milliseconds: 2_000)
@@ -46,7 +46,7 @@ struct TimeOfDayTests {
         #expect(states(owner) == [.ready])
     }
 
-    @Test func `a schedule is due at its time, however long all nodes were down before`() throws {
+    @Test func `a schedule fires at its wall-clock time despite cluster downtime`() throws {
         var owner = ReplicaHarness.alone()
         // 16 s before a minute.
         owner.wall = WallTime(milliseconds: 1_800_000_044_000)
@@ -66,7 +66,7 @@ struct TimeOfDayTests {
         #expect(states(owner) == [.ready])
     }
 
-    @Test func `beside an earlier release the log's time waits for the clock`() {
+    @Test func `at the first format level, log time does not follow a clock that is set back`() {
         var owner = ReplicaHarness.alone(level: .first)
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
@@ -78,7 +78,7 @@ struct TimeOfDayTests {
         #expect(owner.replica.keyspace.lastTime.milliseconds == start + Self.hours)
     }
 
-    @Test func `a clock that is set right takes the log's time with it, before the next write`() throws {
+    @Test func `correcting the wall clock moves log time back before the next write`() throws {
         var owner = ReplicaHarness.alone()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
@@ -92,7 +92,7 @@ struct TimeOfDayTests {
         #expect(owner.replica.keyspace.time(of: Revision(2))?.milliseconds == start + 1_000)
     }
 
-    @Test func `a clock that may have begun anew is not followed at once, and an impossible one never`() {
+    @Test func `log time follows a large backward clock jump after a delay, an impossible one never`() {
         var owner = ReplicaHarness.alone()
         owner.turn(owner.put(7))
         owner.settle()
@@ -114,7 +114,7 @@ struct TimeOfDayTests {
         #expect(owner.replica.keyspace.lastTime == right)
     }
 
-    @Test func `a task that was added while the clock was ahead still waits for its time`() {
+    @Test func `a task added while the clock was ahead still waits for its start time`() {
         var owner = ReplicaHarness.alone()
         let start = owner.wall.milliseconds
         owner.wall = WallTime(milliseconds: start + Self.hours)
@@ -127,7 +127,7 @@ struct TimeOfDayTests {
         #expect(states(owner) == [.ready])
     }
 
-    @Test func `with nodes of the first release time is not turned back, and tasks come in time`() {
+    @Test func `with first-release nodes, log time is not rewound and tasks still start on time`() {
         var owner = ReplicaHarness()
         owner.lead()
         let start = owner.wall.milliseconds

@@ -17,7 +17,7 @@ struct TimerQueueTests {
         return queue
     }
 
-    @Test func `timers are due in the order of their deadlines, not before them`() {
+    @Test func `timers are due in deadline order and never early`() {
         var queue = queue([300, 100, 200, 100])
         #expect(queue.nextDue() == at(100))
         let early = queue.takeDue(at: at(99), limit: 9, retryAt: at(1_099))
@@ -28,7 +28,7 @@ struct TimerQueueTests {
         #expect(rest == [2, 0] && queue.nextDue() == at(1_100))
     }
 
-    @Test func `no more are taken than asked for`() {
+    @Test func `takeDue returns no more timers than the limit`() {
         var queue = queue((0..<100).map { $0 })
         let first = queue.takeDue(at: at(500), limit: 64, retryAt: at(1_500))
         #expect(first == (0..<64).map { UInt64($0) })
@@ -36,7 +36,7 @@ struct TimerQueueTests {
         #expect(queue.takeDue(at: at(500), limit: 0, retryAt: at(1_500)).isEmpty)
     }
 
-    @Test func `what was taken is due again later unless it was disarmed`() {
+    @Test func `a timer returned by takeDue is due again at the retry time unless disarmed`() {
         var queue = queue([100, 100])
         #expect(queue.takeDue(at: at(100), limit: 9, retryAt: at(600)).count == 2)
         queue.disarm(0)
@@ -47,7 +47,7 @@ struct TimerQueueTests {
         #expect(queue.nextDue() == .never && queue.count == 0)
     }
 
-    @Test func `shortening brings a deadline forward and never puts it off`() {
+    @Test func `shorten moves a deadline earlier, never later`() {
         var queue = queue([900])
         queue.shorten(0, to: at(1_000))
         #expect(queue.deadline(of: 0) == at(900))
@@ -59,8 +59,7 @@ struct TimerQueueTests {
     }
 
     @Test
-    func `what is left is told after a fifth of the time, at most once a second and once a minute at least`()
-    {
+    func `remaining time is recorded every fifth of the duration, clamped to 1 to 60 seconds`() {
         var queue = queue([900, 3_000, 30_000, 3_600_000])
         #expect(queue.nextRecording() == at(1_000))
         let first = queue.takeRecordings(at: at(1_000), limit: 9)
@@ -74,7 +73,7 @@ struct TimerQueueTests {
         #expect(queue.nextRecording() == at(120_000))
     }
 
-    @Test func `what was prolonged or disarmed leaves nothing behind for ever`() {
+    @Test func `stale entries of disarmed timers do not accumulate`() {
         var queue = TimerQueue()
         for number in 0..<20_000 as Range<UInt64> {
             queue.arm(number, at: at(10_000), duration: .seconds(10), now: start)
@@ -86,7 +85,9 @@ struct TimerQueueTests {
         #expect(Set(queue.takeDue(at: at(10_000), limit: 99, retryAt: .never)) == Set(19_990..<20_000))
     }
 
-    @Test(arguments: 1...6) func `the queue agrees with a list`(seed: UInt64) {
+    @Test(arguments: 1...6) func `the timer queue matches a simple model under random operations`(
+        seed: UInt64
+    ) {
         var random = SeededRandom(seed: seed)
         var queue = TimerQueue()
         var list: [UInt64: Instant] = [:]

@@ -26,7 +26,7 @@ extension [ReplicaEffect] {
 }
 
 struct LeaderTimerTests {
-    @Test func `a timer fires when its time is over and not before`() {
+    @Test func `a timer fires at its deadline and not before`() {
         var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 3)
         let timer = owner.replica.keyspace.lease("a")?.timer ?? 0
@@ -39,7 +39,7 @@ struct LeaderTimerTests {
         #expect(owner.live(.seconds(5)).timerCommands.isEmpty)
     }
 
-    @Test func `the leader's wall clock decides nothing`() {
+    @Test func `a wall-clock jump on the leader neither expires nor extends a lease`() {
         var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)
         owner.wall = WallTime(milliseconds: owner.wall.milliseconds + 86_400_000)
@@ -49,7 +49,7 @@ struct LeaderTimerTests {
     }
 
     @Test
-    func `a renewal that comes into the log before the firing wins, one that comes after it is refused`() {
+    func `a renewal logged before the expiry wins, and one logged after it is rejected`() {
         var owner = ReplicaHarness.alone()
         owner.grant("early", seconds: 3)
         owner.grant("late", seconds: 3)
@@ -69,7 +69,7 @@ struct LeaderTimerTests {
         #expect(owner.replica.keyspace.coordination.timerCount == 0)
     }
 
-    @Test func `one firing at a time is under way, and it is repeated if it was not applied`() {
+    @Test func `only one timer firing is in flight at a time, and it is retried if not applied`() {
         var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 2)
         owner.now = owner.now + .milliseconds(100)
@@ -87,7 +87,7 @@ struct LeaderTimerTests {
         #expect(owner.live(.seconds(5)).timerCommands.isEmpty)
     }
 
-    @Test func `what is left is recorded, at most once a second`() {
+    @Test func `remaining lease time is recorded at most once a second`() {
         var owner = ReplicaHarness.alone()
         for number in 0..<40 {
             owner.grant("l\(number)", seconds: 30)
@@ -113,7 +113,7 @@ struct LeaderTimerTests {
         #expect(limit < 30_000 - 20_000 + 7_100)
     }
 
-    @Test func `what is left of many timers is recorded in small steps with pauses between them`() {
+    @Test func `the remaining time of many timers is recorded in small, spaced batches`() {
         var owner = ReplicaHarness.alone()
         let events = (0..<1_000).map { owner.lease(UInt64($0), owner.grantCommand("l\($0)", 30)) }
         owner.turn(events)
@@ -132,7 +132,7 @@ struct LeaderTimerTests {
         #expect(notes.count == 8 && (notes.last?.at ?? .never) - notes[0].at < .milliseconds(400))
     }
 
-    @Test func `what is recorded is never less than what is left`() {
+    @Test func `the recorded remaining time is never less than the actual remaining time`() {
         var owner = ReplicaHarness.alone()
         owner.grant("a", seconds: 10)
         let end = owner.now + .seconds(10)
@@ -147,7 +147,7 @@ struct LeaderTimerTests {
         #expect(count == 4)
     }
 
-    @Test func `ten thousand leases that end at once go in small batches, and writes go on between them`() {
+    @Test func `10,000 leases due at once expire in small batches, interleaved with writes`() {
         var owner = ReplicaHarness.alone()
         let events = (0..<10_000).map { owner.lease(UInt64($0), owner.grantCommand("l\($0)", 60)) }
         owner.turn(events)
@@ -166,7 +166,7 @@ struct LeaderTimerTests {
         #expect(answered >= firings.count && firings.count > 100)
     }
 
-    @Test func `without leases nothing wakes a node, and a follower is never woken by them`() {
+    @Test func `lease timers wake only the leader, and only while leases exist`() {
         var owner = ReplicaHarness.alone()
         #expect(owner.replica.deadline == owner.replica.raft.deadline)
         owner.grant("a", seconds: 1)
@@ -185,7 +185,7 @@ struct LeaderTimerTests {
         #expect(follower.replica.deadline == follower.replica.raft.deadline)
     }
 
-    @Test func `a leader whose first entry is not applied yet fires nothing`() {
+    @Test func `a new leader fires no timers until its first entry is applied`() {
         var owner = ReplicaHarness()
         owner.follow()
         let grant = Command(
@@ -277,7 +277,7 @@ struct ClusterTimerTests {
         }
     }
 
-    @Test func `a lease ends within moments of its time on every node`() {
+    @Test func `a lease expires promptly after its TTL and is removed on every node`() {
         let fixture = Fixture()
         let begin = fixture.cluster.now
         fixture.grant("a", seconds: 5)
@@ -291,7 +291,9 @@ struct ClusterTimerTests {
     }
 
     @Test(arguments: 1...5)
-    func `another leader goes on from what it has seen and what was recorded`(seed: UInt64) throws {
+    func `a new leader never shortens a lease and extends it by at most the recorded time`(seed: UInt64)
+        throws
+    {
         let fixture = Fixture(seed: seed)
         let begin = fixture.cluster.now
         fixture.grant("a", seconds: 10)
@@ -314,7 +316,7 @@ struct ClusterTimerTests {
         #expect(end >= deadline && end <= deadline + .milliseconds(100))
     }
 
-    @Test func `what a deposed leader fires ends nothing before its time`() throws {
+    @Test func `a deposed leader's timer firing does not expire a lease early`() throws {
         let fixture = Fixture()
         fixture.grant("a", seconds: 10)
         let old = fixture.leader
@@ -347,7 +349,7 @@ struct ClusterTimerTests {
     }
 
     @Test(arguments: 1...3)
-    func `ten changes of leaders prolong a lease of a minute by no more than a moment, and never shorten it`(
+    func `ten leader changes barely extend a 60-second lease and never shorten it`(
         seed: UInt64
     ) throws {
         let fixture = Fixture(seed: seed)
@@ -374,7 +376,7 @@ struct ClusterTimerTests {
         #expect(end >= begin + .seconds(60) && end <= granted + .milliseconds(60_500))
     }
 
-    @Test func `a renewal counts in full under every later leader`() throws {
+    @Test func `a renewed lease keeps its full TTL across a leader change`() throws {
         let fixture = Fixture()
         fixture.grant("a", seconds: 10)
         fixture.cluster.run(for: .seconds(9))
@@ -387,7 +389,7 @@ struct ClusterTimerTests {
         #expect(end >= renewed + .seconds(10) && end <= renewed + .milliseconds(10_500))
     }
 
-    @Test func `a lease outlives a restart of all nodes by what was recorded, however long they were down`()
+    @Test func `after a cluster restart a lease keeps its recorded time, regardless of downtime`()
         throws
     {
         let fixture = Fixture()
@@ -405,7 +407,7 @@ struct ClusterTimerTests {
         #expect(end <= begin + recorded + .seconds(20), "nor begun anew")
     }
 
-    @Test func `timers come with a snapshot and go on`() throws {
+    @Test func `timers are restored from a snapshot and keep running`() throws {
         var limits = Replica.Limits()
         limits.checkpointLogBytes = 2_000
         let fixture = Fixture(limits: limits)

@@ -6,7 +6,7 @@ import Testing
 @testable import Replication
 
 struct LeaderWriteTests {
-    @Test func `a write is answered when a majority holds it, not before`() {
+    @Test func `a write is acknowledged only once a quorum has stored it`() {
         var owner = ReplicaHarness()
         owner.lead()
         #expect(owner.turn(owner.put(1)).appended == [owner.command(1)])
@@ -16,7 +16,7 @@ struct LeaderWriteTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `the writes of a turn share one write to disk and one message for each peer`() {
+    @Test func `the writes of one turn share one disk write and one message per peer`() {
         var owner = ReplicaHarness()
         owner.lead()
         owner.turn(owner.acknowledgement(of: LogIndex(1), from: NodeID(3)))
@@ -29,7 +29,7 @@ struct LeaderWriteTests {
         #expect(owner.commit().answered == [1, 2, 3])
     }
 
-    @Test func `an outcome that the store refuses is an answer`() {
+    @Test func `a write that the store rejects is reported as an applied outcome`() {
         var owner = ReplicaHarness()
         owner.lead()
         let operation = Store.Operation.delete(key: [1], guard: nil, returnPrevious: false, mustExist: true)
@@ -42,7 +42,7 @@ struct LeaderWriteTests {
         #expect(outcomes == [.rejected(.keyNotFound)])
     }
 
-    @Test func `forwarded writes get the leader's time`() throws {
+    @Test func `forwarded writes are stamped with the leader's time`() throws {
         var owner = ReplicaHarness()
         owner.lead()
         let payload = owner.command(5)
@@ -54,7 +54,7 @@ struct LeaderWriteTests {
         #expect(command.requestID == ReplicaHarness.request(5))
     }
 
-    @Test func `forwarded writes of another term are refused`() {
+    @Test func `writes forwarded for a different term are rejected`() {
         var owner = ReplicaHarness()
         owner.lead()
         for term in [owner.replica.raft.term.previous, owner.replica.raft.term.next] {
@@ -68,7 +68,7 @@ struct LeaderWriteTests {
         }
     }
 
-    @Test func `a leader deposed in the same turn refuses in the term that was named`() {
+    @Test func `a leader deposed in the same turn rejects a forward with the forward's term`() {
         var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
@@ -81,7 +81,7 @@ struct LeaderWriteTests {
         #expect(effects.forwardRejections == [rejection])
     }
 
-    @Test func `too much that waits for a quorum is refused, in one message for each node`() {
+    @Test func `writes over the uncommitted limit are rejected, in one message per forwarding node`() {
         var owner = ReplicaHarness(tune: { $0.maxUncommittedEntries = 4 })
         owner.lead()
         owner.turn(owner.put(1), owner.put(2))
@@ -104,7 +104,7 @@ struct LeaderWriteTests {
         #expect(owner.commit().answered == [4])
     }
 
-    @Test func `writes wait while leadership is handed over, and go to the next leader`() {
+    @Test func `writes wait during a leadership transfer and are forwarded to the new leader`() {
         var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
@@ -120,7 +120,7 @@ struct LeaderWriteTests {
         #expect(effects.forwarded == [1])
     }
 
-    @Test func `writes that waited for a hand-over that failed are proposed`() {
+    @Test func `writes held during a failed leadership transfer are proposed afterwards`() {
         var owner = ReplicaHarness()
         owner.lead()
         owner.turn(.transferLeadership(to: NodeID(3)))
@@ -134,7 +134,7 @@ struct LeaderWriteTests {
         #expect(appended == [owner.command(1)])
     }
 
-    @Test func `a leader with a full disk hands over, and writes go to the next one`() {
+    @Test func `a leader with a full disk transfers leadership and forwards writes to the new leader`() {
         var owner = ReplicaHarness()
         owner.lead()
         let term = owner.replica.raft.term
@@ -149,7 +149,7 @@ struct LeaderWriteTests {
         #expect(owner.replica.raft.role == .follower)
     }
 
-    @Test func `a full disk refuses writes if nobody takes over, and takes them when there is room`() {
+    @Test func `a leader with a full disk and no successor rejects writes until space is freed`() {
         var owner = ReplicaHarness()
         owner.lead()
         owner.fill()
@@ -164,7 +164,7 @@ struct LeaderWriteTests {
         #expect(owner.commit().answered == [2])
     }
 
-    @Test func `more writes than may wait are refused, by number and by bytes`() {
+    @Test func `writes beyond the pending count or byte limit are rejected`() {
         var limits = Replica.Limits()
         limits.pendingWrites = 2
         var owner = ReplicaHarness(limits: limits)
@@ -198,7 +198,7 @@ struct LeaderWriteTests {
 }
 
 struct FollowerWriteTests {
-    @Test func `the writes of a turn are forwarded in one message that names the term`() {
+    @Test func `the writes of one turn are forwarded in one message that carries the term`() {
         var owner = ReplicaHarness()
         owner.follow(term: 4)
         let effects = owner.turn(owner.put(2), owner.put(1))
@@ -209,7 +209,7 @@ struct FollowerWriteTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `a forward that would grow too large is split`() {
+    @Test func `a forward that exceeds the size limit is split`() {
         var limits = Replica.Limits()
         limits.forwardBytes = 150
         var owner = ReplicaHarness(limits: limits)
@@ -223,7 +223,7 @@ struct FollowerWriteTests {
         #expect(owner.turn(owner.put(6, "key", large), owner.put(7)).forwards.map(\.tokens) == [[6], [7]])
     }
 
-    @Test func `a trace goes with its command, also when it is sent again, and into no log`() {
+    @Test func `a trace context is forwarded with its command, also on retry, but not put in the log`() {
         var limits = Replica.Limits()
         limits.forwardBytes = 150
         var owner = ReplicaHarness(limits: limits)
@@ -248,7 +248,7 @@ struct FollowerWriteTests {
         #expect(proposed.appended == [owner.command(1)])
     }
 
-    @Test func `a leader tells which traced writes it took, and which it refused`() {
+    @Test func `a leader reports whether it accepted or rejected each traced write`() {
         var owner = ReplicaHarness()
         owner.lead()
         func reported(_ term: Term) -> [String] {
@@ -269,7 +269,7 @@ struct FollowerWriteTests {
         #expect(reported(term) == ["storageFull"])
     }
 
-    @Test func `pending writes are sent again once an entry of a later term is applied, not before`() {
+    @Test func `pending writes are resent only after an entry of a later term is applied`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1), owner.put(2))
@@ -284,7 +284,7 @@ struct FollowerWriteTests {
         #expect(effects.forwarded == [1, 2])
     }
 
-    @Test func `a write applied before the later term's first entry is answered and not sent again`() {
+    @Test func `a write applied before the new term's first entry is acknowledged and not resent`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1), owner.put(2))
@@ -295,7 +295,7 @@ struct FollowerWriteTests {
         #expect(effects.forwarded == [2])
     }
 
-    @Test func `a write sent before a long election has time to find the next leader`() {
+    @Test func `a write forwarded before a long election is resent to the new leader`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1, timeout: .seconds(30)))
@@ -307,7 +307,7 @@ struct FollowerWriteTests {
         #expect(effects.forwarded == [1])
     }
 
-    @Test func `an outcome is unknown only when the deadline has passed`() {
+    @Test func `a forwarded write's outcome is reported as unknown only at its deadline`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1, timeout: .seconds(4)))
@@ -319,7 +319,7 @@ struct FollowerWriteTests {
         #expect(owner.replica.isIdle)
     }
 
-    @Test func `without a leader a write waits for one, and is then refused for certain`() {
+    @Test func `without a leader a write waits, then fails definitively with noLeader`() {
         var owner = ReplicaHarness()
         owner.turn(owner.put(1), owner.put(2, timeout: .milliseconds(100)))
         #expect(owner.wait(.milliseconds(150)).rejected == [2: .noLeader])
@@ -330,7 +330,7 @@ struct FollowerWriteTests {
         #expect(owner.turn(owner.append([nil], from: NodeID(2), term: term)).forwarded == [3])
     }
 
-    @Test func `a write that may not be forwarded is refused, also when leadership is lost in its turn`() {
+    @Test func `a non-forwardable write is rejected by a follower or a leader deposed in that turn`() {
         var owner = ReplicaHarness()
         owner.follow()
         #expect(owner.turn(owner.put(1, mayForward: false)).rejected == [1: .notLeader])
@@ -345,7 +345,7 @@ struct FollowerWriteTests {
 
     @Test(arguments: [
         (ForwardRejection.Reason.overloaded, WriteRejection.overloaded), (.storageFull, .storageFull),
-    ]) func `the leader's refusal is the client's`(
+    ]) func `the leader's rejection of a forwarded write is returned to the client`(
         _ reason: ForwardRejection.Reason, _ rejection: WriteRejection
     ) {
         var owner = ReplicaHarness()
@@ -358,7 +358,7 @@ struct FollowerWriteTests {
         #expect(owner.turn(.received(.forwardRejected(message), from: NodeID(2))).rejected == [1: rejection])
     }
 
-    @Test func `writes refused by a leader that hands over go to the next one`() {
+    @Test func `writes rejected with notLeader are resent to the new leader`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -372,7 +372,7 @@ struct FollowerWriteTests {
         #expect(effects.forwarded == [1])
     }
 
-    @Test func `writes refused by a leader that hands over to nobody are refused for certain`() {
+    @Test func `writes rejected with notLeader fail with noLeader if no new leader appears`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -382,7 +382,7 @@ struct FollowerWriteTests {
         #expect(owner.wait(.seconds(2)).rejected == [1: .noLeader])
     }
 
-    @Test func `a refusal that comes when the next leader is known sends the write on at once`() {
+    @Test func `a rejected write is resent at once if the new leader is already known`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -393,7 +393,7 @@ struct FollowerWriteTests {
         #expect(effects.forwards.map(\.term) == [2])
     }
 
-    @Test func `a forward that never arrived is sent again after a pause`() {
+    @Test func `an undelivered forward is resent after a delay`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -402,7 +402,7 @@ struct FollowerWriteTests {
         #expect(owner.wait(.milliseconds(1)).forwarded == [1])
     }
 
-    @Test func `late news of a lost forward does not send a write twice`() {
+    @Test func `a late undelivered notice does not cause a write to be forwarded twice`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))
@@ -414,7 +414,7 @@ struct FollowerWriteTests {
         #expect(owner.turn(owner.append([owner.command(1)], from: NodeID(3), term: Term(2))).answered == [1])
     }
 
-    @Test func `late news of a lost forward does not make a leader propose a write twice`() {
+    @Test func `a late undelivered notice does not make a leader propose a write twice`() {
         var owner = ReplicaHarness()
         owner.follow()
         owner.turn(owner.put(1))

@@ -13,7 +13,7 @@ struct CoordinationWorkloadTests {
         return plan
     }
 
-    @Test func `a client asks for all of it, under few names, as often as is planned`() throws {
+    @Test func `the workload issues every operation kind on few names, at the planned rate`() throws {
         var client = CoordinationClient(client: 3, plan: plan(share: 200), seed: 1)
         // The client needs a token for fenced writes.
         let request = LockRequest(LockID(.lock, "k0"), owner: "a")
@@ -66,7 +66,7 @@ struct CoordinationWorkloadTests {
         #expect((0..<1_000).allSatisfy { _ in idle.next() == nil })
     }
 
-    @Test func `what a client does not know the fate of it asks for again, or cancels`() throws {
+    @Test func `a client retries or cancels a request of unknown outcome`() throws {
         var client = CoordinationClient(client: 0, plan: plan(share: 500), seed: 2)
         let once = IdempotencyKey(key: "k", fingerprint: 7)
         let requested = CoordinationClient.Request(
@@ -85,7 +85,7 @@ struct CoordinationWorkloadTests {
         #expect(again > 100 && cancelled > 30)
     }
 
-    @Test func `revisions that histories do not know of are those of other keys`() {
+    @Test func `writes to keys outside the history are recorded as external revisions`() {
         var keyspace = Keyspace()
         var index = LogIndex.zero
         func put(_ key: String) {

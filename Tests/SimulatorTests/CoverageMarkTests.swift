@@ -8,13 +8,13 @@ import Testing
 
 /// Coverage mark counting.
 struct CoverageMarkTests {
-    @Test func `every mark is explained, and there are enough`() {
+    @Test func `there are at least 110 coverage marks, each with a unique summary`() {
         #expect(CoverageMark.allCases.count >= 110)
         for mark in CoverageMark.allCases { #expect(!mark.summary.isEmpty, "\(mark)") }
         #expect(Set(CoverageMark.allCases.map(\.summary)).count == CoverageMark.allCases.count)
     }
 
-    @Test func `counts of several runs and processes are merged`() throws {
+    @Test func `coverage counts of several runs and processes are merged`() throws {
         let (one, two) = (CoverageCounts(), CoverageCounts())
         one.hit(.voteDeniedStaleLog)
         one.hit(.voteDeniedStaleLog)
@@ -37,7 +37,7 @@ struct CoverageMarkTests {
             report[1].contains("voteDeniedStaleLog") && report.contains { $0.contains("never  spaceShort") })
     }
 
-    @Test func `rare states must be seen, if there were runs enough`() throws {
+    @Test func `a missed coverage mark is a shortfall only after enough runs`() throws {
         let book = CoverageCounts()
         for mark in CoverageMark.allCases where mark != .oneTerm { book.hit(mark) }
         func counts(_ times: Int) -> CoverageTotals {
@@ -71,7 +71,7 @@ struct CoverageMarkTests {
         return book
     }
 
-    @Test func `elections are seen`() throws {
+    @Test func `elections hit their coverage marks`() throws {
         let seen = try book(ElectionCoverage.init) { scene in
             try scene.elect(0, term: 1)
             let request = message(
@@ -89,7 +89,7 @@ struct CoverageMarkTests {
         #expect(seen[.termSkipped] > 0 && seen[.checkQuorumStepDown] == 0)
     }
 
-    @Test func `truncations and commits are seen`() throws {
+    @Test func `log truncations hit their coverage marks`() throws {
         let seen = try book(LogCoverage.init) { scene in
             try scene.elect(0, term: 1)
             try scene.turn(1, entries: [entry(1, 1), entry(2, 1), entry(3, 1)])
@@ -102,7 +102,7 @@ struct CoverageMarkTests {
         #expect(seen[.truncatedAfterRestart] == 0 && seen[.followerShortened] == 1)
     }
 
-    @Test func `the whole cluster goes down and comes back`() throws {
+    @Test func `a whole-cluster outage and recovery hit their coverage marks`() throws {
         let seen = try book(ClusterCoverage.init) { scene in
             try scene.elect(0, term: 1)
             for index in 0..<3 { try scene.observations.recordDeath(scene.node(index), .power) }

@@ -5,7 +5,7 @@ import WAL
 
 /// The page cache and durable storage: what is visible, what is durable, and what is lost with the process.
 @Suite struct DiskCacheTests {
-    @Test func `bytes are durable after a sync, names after one of the folder`() throws {
+    @Test func `data is durable after a file sync, and names after a directory sync`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let file = try disk.make("/data/a", patternBytes(1000))
         #expect(disk.contents("/data/a") == patternBytes(1000))
@@ -27,7 +27,7 @@ import WAL
         #expect(disk.durableContents("/data/a") == nil && disk.paths().isEmpty)
     }
 
-    @Test func `a file is emptied, made longer and written beyond its end as on a real disk`() throws {
+    @Test func `truncation, allocation and writes past the end behave as on a real disk`() throws {
         let (disk, file) = diskWithFile()
         let again = try disk.create("/data/a.log")
         #expect(try disk.size(of: file) == 0)
@@ -44,7 +44,7 @@ import WAL
         #expect(try disk.read("/data/a.log", at: 1002) == [])
     }
 
-    @Test func `errors are those of the system`() throws {
+    @Test func `the simulated disk returns POSIX error codes`() throws {
         let (disk, file) = diskWithFile()
         #expect(errorCode { () throws(DiskError) in _ = try disk.open("/data/b") } == DiskError.noEntry)
         #expect(errorCode { () throws(DiskError) in _ = try disk.create("/other/b") } == DiskError.noEntry)
@@ -64,7 +64,7 @@ import WAL
         #expect(disk.contents("/data/a.log") == patternBytes(4096))
     }
 
-    @Test func `a removed file can be read to the end, and a replaced one, too`() throws {
+    @Test func `a removed or replaced file stays readable through an open handle`() throws {
         let (disk, file) = diskWithFile()
         let other = try disk.make("/data/b", [1])
         try disk.rename("/data/b", to: "/data/a.log")
@@ -86,7 +86,7 @@ import WAL
         disk.close(last)
     }
 
-    @Test func `names come in an order that nobody can rely on`() throws {
+    @Test func `directory listings are returned in random order`() throws {
         let disk = SimulatedDisk(seed: 3, directories: ["/data", "/data/log"])
         for number in 0..<10 { disk.put("/data/\(number)", []) }
         var orders: Set<[String]> = []
@@ -99,7 +99,7 @@ import WAL
         #expect(try disk.list("/") == ["data"])
     }
 
-    @Test func `a lock is one process's until it is given back or the process dies`() throws {
+    @Test func `a file lock is held until it is closed or its process dies`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let lock = try disk.lock("/data/lock")
         #expect(errorCode { () throws(DiskError) in _ = try disk.lock("/data/lock") } == DiskError.wouldBlock)
@@ -115,7 +115,7 @@ import WAL
         disk.close(third)
     }
 
-    @Test func `kill -9 loses handles, and nothing of the cache`() throws {
+    @Test func `kill -9 closes file handles but keeps the page cache`() throws {
         let (disk, file) = diskWithFile()
         try disk.write([1, 2, 3], to: file, at: 100)
         try disk.make("/data/b", [4])
@@ -132,7 +132,7 @@ import WAL
         #expect(random == SeededRandom(seed: 1))
     }
 
-    @Test func `whatever is done, cache and platter agree with a plain model`() throws {
+    @Test func `cached and durable contents match a reference model under random operations`() throws {
         for seed in 0..<UInt64(60) {
             var model = PlainDisk()
             let disk = SimulatedDisk(seed: seed, directories: ["/data"])

@@ -10,7 +10,7 @@ import WAL
         return disk.fork(using: &random)
     }
 
-    @Test func `each unsynced sector is kept, lost or garbled by itself; a synced one stays`() throws {
+    @Test func `a crash keeps, loses or garbles each unsynced sector, and keeps synced ones`() throws {
         let (disk, file) = diskWithFile()
         // Write sectors 1 to 3 and the first byte of sector 4.
         try disk.write(patternBytes(3 * sectorBytes + 1, 9), to: file, at: sectorBytes)
@@ -39,7 +39,7 @@ import WAL
         }
     }
 
-    @Test func `garbled is rubbish, a mixture, zeros or a bit`() throws {
+    @Test func `a garbled sector is random bytes, a mix of old and new, zeros or a bit flip`() throws {
         let (disk, file) = diskWithFile()
         try disk.write(patternBytes(sectorBytes, 9), to: file, at: 0)
         let (old, new) = (patternBytes(4096)[..<sectorBytes], patternBytes(sectorBytes, 9)[...])
@@ -61,7 +61,7 @@ import WAL
         #expect(zeros > 10 && mixed > 10 && bits > 10 && rubbish > 10)
     }
 
-    @Test func `an unsynced length is kept or lost, and something in between now and then`() throws {
+    @Test func `after a crash, an unsynced file length is the old, the new or one in between`() throws {
         let (disk, file) = diskWithFile()
         try disk.write(patternBytes(4096, 5), to: file, at: 4096)
         try disk.allocate(file, count: 10_000)
@@ -88,7 +88,7 @@ import WAL
         #expect(isOld > 5)
     }
 
-    @Test func `unsynced names are kept or lost in any order that the syncs allow`() throws {
+    @Test func `a crash keeps or loses unsynced directory changes in any combination`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.put("/data/a", [1])
         disk.put("/data/b", [2])
@@ -111,7 +111,7 @@ import WAL
         }
     }
 
-    @Test func `names are often kept as a journal keeps them: all up to some change`() throws {
+    @Test func `a crash often keeps a prefix of the directory changes, as a journal would`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let all = "abcdefghijkl".map { "/data/\($0)" }
         for path in all { try disk.make(path, []) }
@@ -124,7 +124,7 @@ import WAL
         #expect(prefixes == Set(0...12) && others > 50)
     }
 
-    @Test func `a file has one name, whatever is kept`() throws {
+    @Test func `a renamed file has exactly one name after a crash`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.put("/data/a", [1])
         try disk.rename("/data/a", to: "/data/b")
@@ -134,7 +134,7 @@ import WAL
         #expect(found == [["/data/a"], ["/data/b"], ["/data/c"]])
     }
 
-    @Test func `a removed file that comes back has its bytes, whatever was made since`() throws {
+    @Test func `a removed file that reappears after a crash has its original contents`() throws {
         let (disk, file) = diskWithFile()
         let second = try disk.make("/data/b", [2])
         try disk.sync(second)
@@ -160,7 +160,7 @@ import WAL
         #expect(found == [[], ["/data/a.log"], ["/data/b"], ["/data/a.log", "/data/b"]])
     }
 
-    @Test func `a folder that isn't durable takes everything in it along`() throws {
+    @Test func `a crash that loses an unsynced directory also loses its files`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try disk.createDirectory("/data/log")
         let file = try disk.make("/data/log/a", [1])
@@ -177,7 +177,7 @@ import WAL
         for seed in 0..<UInt64(20) { #expect(afterCrash(disk, seed).paths() == ["/data/log/a"]) }
     }
 
-    @Test func `what crashes did is counted`() throws {
+    @Test func `crashes and their losses are counted`() throws {
         let (disk, file) = diskWithFile()
         var random = SeededRandom(seed: 5)
         var handle = file
@@ -197,7 +197,7 @@ import WAL
 
     // MARK: - Crashes during an operation
 
-    @Test func `a write at which the process dies is done up to some byte`() throws {
+    @Test func `a write interrupted by process death is applied up to some byte`() throws {
         var counts: Set<Int> = []
         for seed in 0..<UInt64(100) {
             let (disk, file) = diskWithFile(seed: seed)
@@ -224,7 +224,7 @@ import WAL
         #expect(counts.count > 50)
     }
 
-    @Test func `anything else is done, not done, or a sync in part`() throws {
+    @Test func `an interrupted rename is atomic, and an interrupted sync may be partial`() throws {
         var renamed = 0
         var synced: Set<Int> = []
         var namesSynced: Set<[String]> = []
@@ -258,7 +258,7 @@ import WAL
         #expect(namesSynced == [["g"], ["g", "x"], ["g", "y"], ["g", "x", "y"]])
     }
 
-    @Test func `only changes count towards death`() throws {
+    @Test func `only mutating operations count towards a scheduled process death`() throws {
         let (disk, file) = diskWithFile()
         disk.die(after: 1)
         let before = disk.changes
@@ -274,7 +274,7 @@ import WAL
 
     // MARK: - Forks and images
 
-    @Test func `a fork is independent, both ways, and the disk doesn't notice`() throws {
+    @Test func `a forked disk and its original are independent`() throws {
         let (disk, file) = diskWithFile()
         try disk.write([1], to: file, at: 0)
         let fork = disk.fork()
@@ -289,7 +289,7 @@ import WAL
         #expect(disk.isDead == false && disk.openFiles == 1 && disk.counters.crashes == 0)
     }
 
-    @Test func `a disk is wiped, and an old image put back`() throws {
+    @Test func `a disk can be wiped and restored from an earlier image`() throws {
         let (disk, file) = diskWithFile()
         let image = disk.snapshot()
         let digest = disk.durableDigest

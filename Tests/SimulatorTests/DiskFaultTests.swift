@@ -15,7 +15,7 @@ import WAL
 
     // MARK: - Reading
 
-    @Test func `a read fails once`() throws {
+    @Test func `an injected read error fails exactly one read`() throws {
         let (disk, _) = diskWithFile()
         disk.inject(.readError, skipping: 1)
         #expect(try disk.read("/data/a.log") == patternBytes(4096))
@@ -25,7 +25,7 @@ import WAL
         expectOnly(.readError, disk)
     }
 
-    @Test func `a stale read shows what was there before the last sync`() throws {
+    @Test func `a stale read returns the content from before the last sync`() throws {
         let (disk, file) = diskWithFile()
         disk.inject(.staleRead)
         // There is no older content yet, so the fault stays pending.
@@ -39,7 +39,7 @@ import WAL
         expectOnly(.staleRead, disk)
     }
 
-    @Test func `a flipped read is wrong in one bit, once`() throws {
+    @Test func `a flipped read returns one wrong bit and leaves the file intact`() throws {
         let (disk, _) = diskWithFile()
         disk.inject(.flippedRead)
         let found = try disk.read("/data/a.log", at: 1000, count: 900)
@@ -49,7 +49,7 @@ import WAL
         expectOnly(.flippedRead, disk)
     }
 
-    @Test func `a sector becomes unreadable until it is written`() throws {
+    @Test func `an unreadable sector fails reads until it is rewritten`() throws {
         let (disk, file) = diskWithFile()
         var random = SeededRandom(seed: 4)
         #expect(disk.makeSectorUnreadable(.checkpoints, using: &random) == false)
@@ -68,7 +68,7 @@ import WAL
         #expect(try disk.read("/data/a.log").count == 4096)
     }
 
-    @Test func `bits rot in durable bytes, in the cache, too, unless they were written`() throws {
+    @Test func `bit rot affects durable and cached bytes, but not unsynced writes`() throws {
         let (disk, file) = diskWithFile()
         disk.put("/data/b.checkpoint", patternBytes(600))
         var random = SeededRandom(seed: 4)
@@ -86,7 +86,7 @@ import WAL
 
     // MARK: - Writing
 
-    @Test func `a write fails, and a part from the beginning is there`() throws {
+    @Test func `a failed write leaves a prefix of its data`() throws {
         var counts: Set<Int> = []
         for seed in 0..<UInt64(50) {
             let (disk, file) = diskWithFile(seed: seed)
@@ -101,7 +101,7 @@ import WAL
         #expect(counts.count > 25)
     }
 
-    @Test func `a lost write is acknowledged, synced and gone after the crash`() throws {
+    @Test func `a lost write is acknowledged and synced, but missing after a crash`() throws {
         let (disk, file) = diskWithFile()
         disk.inject(.lostWrite, in: .segments)
         try disk.make("/data/b.checkpoint", [1])
@@ -144,7 +144,7 @@ import WAL
         #expect(targets == [0, 2, 3, 4, 5, 6])
     }
 
-    @Test func `a file of one sector has no other place: the fault waits`() throws {
+    @Test func `a misdirected-write fault stays pending on a single-sector file`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         disk.inject(.misdirectedWrite)
         let file = try disk.make("/data/a", patternBytes(sectorBytes))
@@ -159,7 +159,7 @@ import WAL
 
     // MARK: - Syncing
 
-    @Test func `a failed sync: the cache shows the new content until the crash (ext4)`() throws {
+    @Test func `after a failed sync, the cache keeps the new content until a crash (ext4)`() throws {
         var survivors: Set<Int> = []
         for seed in 0..<UInt64(40) {
             let (disk, file) = diskWithFile(seed: seed)
@@ -181,7 +181,7 @@ import WAL
         #expect(survivors == [0, 1, 2])
     }
 
-    @Test func `a failed sync: the old content is back at once (Btrfs)`() throws {
+    @Test func `after a failed sync, the content reverts immediately (Btrfs)`() throws {
         let (disk, file) = diskWithFile()
         try disk.write(patternBytes(5000, 9), to: file, at: 0)
         disk.inject(.syncErrorReverted)
@@ -192,7 +192,7 @@ import WAL
         expectOnly(.syncErrorReverted, disk)
     }
 
-    @Test func `a failed sync: somebody later is told`() throws {
+    @Test func `a deferred sync error is reported by a later sync`() throws {
         let (disk, file) = diskWithFile()
         try disk.write(patternBytes(5000, 9), to: file, at: 0)
         disk.inject(.syncErrorLater)
@@ -207,7 +207,7 @@ import WAL
         expectOnly(.syncErrorLater, disk)
     }
 
-    @Test func `a sync finds that there is no room`() throws {
+    @Test func `a sync can fail with ENOSPC`() throws {
         let (disk, file) = diskWithFile()
         try disk.write(patternBytes(600, 9), to: file, at: 0)
         disk.inject(.syncNoSpace)
@@ -216,7 +216,7 @@ import WAL
         expectOnly(.syncNoSpace, disk)
     }
 
-    @Test func `a folder's sync fails, and some of its changes are durable`() throws {
+    @Test func `a failed directory sync makes only some changes durable`() throws {
         var found: Set<Int> = []
         for seed in 0..<UInt64(40) {
             let disk = SimulatedDisk(seed: seed, directories: ["/data"])
@@ -235,7 +235,7 @@ import WAL
         #expect(found == [0, 1, 2])
     }
 
-    @Test func `a sync that succeeds after one that failed makes durable what the cache shows`() throws {
+    @Test func `a successful directory sync after a failed one makes the cached names durable`() throws {
         for seed in 0..<UInt64(64) {
             let (disk, _) = diskWithFile(seed: seed)
             disk.put("/data/b.spare", [2])
@@ -260,7 +260,7 @@ import WAL
 
     // MARK: - Names
 
-    @Test func `names fail, and it may have been done all the same`() throws {
+    @Test func `a failed create, rename or remove may still have taken effect`() throws {
         var isDone = [0, 0, 0]
         for seed in 0..<UInt64(40) {
             let (disk, _) = diskWithFile(seed: seed)
@@ -287,7 +287,7 @@ import WAL
 
     // MARK: - Rates
 
-    @Test func `faults happen as often as their rates say, and only to the files named`() throws {
+    @Test func `faults occur at their configured rates, and only in the selected file kinds`() throws {
         let (disk, file) = diskWithFile()
         disk.put("/data/b.checkpoint", patternBytes(4096))
         let other = try disk.open("/data/b.checkpoint")
@@ -309,7 +309,7 @@ import WAL
         #expect(DiskFaults.none.isNone && DiskFaults.none.description == "none")
     }
 
-    @Test func `files are told apart by the ends of their names`() {
+    @Test func `file kinds are determined by file name suffix`() {
         let kinds: [(String, FileKinds)] = [
             ("/data/log/1.log", .segments), ("/data/log/1.spare", .spares), ("/data/log/a.tmp", .temporaries),
             ("/data/checkpoints/1-1.checkpoint", .checkpoints), ("/data/identity", .identity),
@@ -319,7 +319,7 @@ import WAL
         #expect(kinds.allSatisfy { FileKinds.all.contains($0.1) })
     }
 
-    @Test func `rot comes with time`() throws {
+    @Test func `bit rot and unreadable sectors accumulate as the disk is used`() throws {
         let (disk, file) = diskWithFile()
         disk.faults = [.bitRot: 10_000, .unreadableSector: 5_000]
         for _ in 0..<2000 { _ = try disk.size(of: file) }

@@ -12,7 +12,7 @@ import WAL
 
     // MARK: - Crashes
 
-    @Test func `nothing that was acknowledged is lost by a crash at any operation`() throws {
+    @Test func `no acknowledged entry is lost by a crash at any disk operation`() throws {
         let total = try {
             let disk = SimulatedDisk(seed: 1)
             var life = Life()
@@ -48,7 +48,7 @@ import WAL
         #expect(crashes > 3 * total)
     }
 
-    @Test func `whatever is acknowledged is on every fork`() throws {
+    @Test func `every acknowledged entry is present on every fork of the disk`() throws {
         let disk = SimulatedDisk(seed: 1)
         var life = Life()
         life.forks = true
@@ -56,7 +56,7 @@ import WAL
         #expect(life.checks > 12)
     }
 
-    @Test func `a disk that lies about a sync is found out`() throws {
+    @Test func `a sync that falsely reports success is detected`() throws {
         let disk = SimulatedDisk(seed: 1)
         var life = Life()
         try life.run(disk)
@@ -78,7 +78,9 @@ import WAL
     // MARK: - Faults
 
     @Test(arguments: DiskFault.allCases)
-    func `each fault ends in refusal, recovery or nothing: never in a wrong log`(_ fault: DiskFault) throws {
+    func `a disk fault causes an error, a recovery or no effect, but never a wrong log`(_ fault: DiskFault)
+        throws
+    {
         var (endings, silent) = (0, 0)
         var start = Life()
         start.mayForget = fault.isSilent
@@ -110,7 +112,7 @@ import WAL
         if isReported { #expect(endings >= 15) }
     }
 
-    @Test func `a full disk is waited out`() throws {
+    @Test func `the log resumes after a full disk regains space`() throws {
         let disk = SimulatedDisk(seed: 1)
         var life = Life()
         try life.run(disk)
@@ -135,7 +137,7 @@ import WAL
 
     // MARK: - Determinism
 
-    @Test func `two runs of one seed are the same, byte by byte; of two seeds, not`() throws {
+    @Test func `the same seed gives byte-identical runs, and different seeds do not`() throws {
         func run(_ seed: UInt64) -> [UInt64] {
             var random = SeededRandom(seed: seed)
             let disk = SimulatedDisk(seed: random.next())

@@ -5,7 +5,7 @@ import WAL
 
 /// Disk capacity and latency.
 @Suite struct DiskSpaceTests {
-    @Test func `a full disk refuses what needs space, and takes the rest`() throws {
+    @Test func `a full disk rejects operations that need space, and accepts the rest`() throws {
         let (disk, file) = diskWithFile()
         disk.capacity = 8192 + 100
         #expect(disk.usedBytes == 4096 && disk.freeBytes == 4196)
@@ -35,7 +35,7 @@ import WAL
         #expect(disk.usedBytes == 0)
     }
 
-    @Test func `allocation takes what there is before it fails`() throws {
+    @Test func `an allocation consumes the remaining space before it fails`() throws {
         let (disk, file) = diskWithFile()
         disk.capacity = 10_000
         #expect(
@@ -47,7 +47,7 @@ import WAL
         disk.close(again)
     }
 
-    @Test func `without room new names are refused now and then`() throws {
+    @Test func `on a full disk, creating a file sometimes fails`() throws {
         let (disk, file) = diskWithFile()
         disk.close(file)
         disk.capacity = 4096
@@ -66,7 +66,7 @@ import WAL
         try disk.make("/data/x", [])
     }
 
-    @Test func `a quota refuses although there is room`() throws {
+    @Test func `an injected quota error rejects operations although there is free space`() throws {
         let (disk, file) = diskWithFile()
         for _ in 0..<2 { disk.inject(.noSpace) }
         #expect(errorCode { () throws(DiskError) in try disk.write([1], to: file, at: 0) } == 28)
@@ -75,7 +75,7 @@ import WAL
         try disk.rename("/data/a.log", to: "/data/b")
     }
 
-    @Test func `space is given back in a crash, and taken again`() throws {
+    @Test func `space usage after a crash reflects the files that survive`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         let file = try disk.make("/data/a", patternBytes(9000))
         disk.close(file)
@@ -93,7 +93,7 @@ import WAL
 
     // MARK: - Time
 
-    @Test func `operations take time: by call, by byte, by sync, and slow disks longer`() throws {
+    @Test func `operations take time per call, byte and sync, and longer on a slow disk`() throws {
         let (disk, file) = diskWithFile()
         disk.latency = DiskLatency(call: .microseconds(3), sync: .microseconds(100))
         #expect(disk.takeConsumed() == .zero)
@@ -117,7 +117,7 @@ import WAL
         #expect(disk.takeConsumed() == .microseconds(300))
     }
 
-    @Test func `stalls are rare and long`() throws {
+    @Test func `disk stalls occur at their configured rate and last 50 ms to 2 s`() throws {
         let (disk, file) = diskWithFile()
         disk.latency = .none
         disk.latency.stallsPerMillion = 10_000
@@ -133,7 +133,7 @@ import WAL
         #expect((8...40).contains(stalled) && stalled == disk.counters.stalls)
     }
 
-    @Test func `a fork is free of faults, limits and latency`() throws {
+    @Test func `a forked disk has no faults, limits or latency`() throws {
         let (disk, _) = diskWithFile()
         disk.capacity = 0
         disk.isReadOnly = true

@@ -24,21 +24,23 @@ import Testing
         return plan
     }
 
-    @Test(arguments: [4, 8, 12] as [UInt64]) func `exactly the diverged replica is taken out`(seed: UInt64) {
+    @Test(arguments: [4, 8, 12] as [UInt64]) func `exactly the diverged replica is taken out of service`(
+        seed: UInt64
+    ) {
         let simulation = Simulation(plan: plan(seed: seed), observers: [InvariantChecker(seed: seed)])
         #expect(simulation.run().violation == nil)
         #expect(simulation.nodes.count { $0.hasDiverged } == 1)
         #expect(simulation.nodes.allSatisfy { $0.hasDiverged == ($0.core?.outOfService != nil) })
     }
 
-    @Test func `of two replicas neither is`() {
+    @Test func `when two replicas diverge from each other, neither is taken out of service`() {
         let simulation = Simulation(plan: plan(seed: 4, nodes: 2), observers: [InvariantChecker(seed: 4)])
         #expect(simulation.run().violation == nil)
         #expect(simulation.nodes.contains { $0.core?.consistency.undecided != nil })
         #expect(simulation.nodes.allSatisfy { $0.core?.outOfService == nil })
     }
 
-    @Test func `digests of healthy replicas that differ are a violation`() {
+    @Test func `differing digests on healthy replicas are a violation`() {
         let others = Set(standardInvariants.map(\.name)).subtracting(["I70"])
         let observers: [any Observer] = [Vandal(), InvariantChecker(seed: 4, without: others)]
         #expect(Simulation(plan: plan(seed: 4), observers: observers).run().violation?.invariant == "I70")

@@ -8,7 +8,7 @@ import Testing
 
 @Suite struct EngineTests {
     @Test(arguments: [Profile.lite, .std])
-    func `a seed is the same run each time, whoever watches`(profile: Profile) {
+    func `a seed reproduces the same run, with or without observers`(profile: Profile) {
         for seed in UInt64(1)...(profile == .lite ? 2 : 1) {
             let plan = Plan(seed: seed, profile: profile)
             let first = Simulation(plan: plan).run()
@@ -37,7 +37,7 @@ import Testing
         }
     }
 
-    @Test func `a majority of any size is simulated, one node too`() {
+    @Test func `clusters of 1, 2, 3, 4 and 7 nodes pass the simulation`() {
         for count in [1, 2, 3, 4, 7] {
             let plan = Plan(seed: UInt64(count), profile: .lite, nodes: count)
             let outcome = Simulation(plan: plan).run()
@@ -46,7 +46,7 @@ import Testing
         }
     }
 
-    @Test func `what an observer finds is made smaller`() {
+    @Test func `a run that violates an observer's invariant is shrunk`() {
         // A fake invariant that fails when a node loses power while a client is waiting.
         final class Alarm: Observer {
             func observe(_ step: borrowing Step, in simulation: Simulation) throws(Violation) {
@@ -79,7 +79,7 @@ import Testing
         #expect(Reduction(minimizer.best.description) == minimizer.best)
     }
 
-    @Test func `what is due comes in the order of time, then of arrival`() {
+    @Test func `scheduled events are ordered by time, then by insertion`() {
         var queue = EventQueue<ScheduledEvent>()
         var random = SeededRandom(seed: 7)
         var expected: [(time: Int64, number: Int)] = []
@@ -99,7 +99,7 @@ import Testing
         #expect(queue.popFirst() == nil)
     }
 
-    @Test func `draws stay within their bounds`() {
+    @Test func `random draws stay within their bounds and follow their distributions`() {
         var random = SeededRandom(seed: 1)
         var small = 0
         for _ in 0..<20_000 {
@@ -118,7 +118,7 @@ import Testing
         #expect(random.logUniform(3...3) == 3)
     }
 
-    @Test func `a clock that drifts comes to an instant when it shows it`() {
+    @Test func `a drifting clock converts a local instant back to simulation time`() {
         for millionths in [0, 1, -1, 50_000, -50_000] {
             var clock = NodeClock(origin: 123_456_789, driftPPM: millionths, wallOffset: 5)
             for moment in [Int64(0), 1, 999, 1_000_000_000, 86_400_000_000_000] {
@@ -132,7 +132,7 @@ import Testing
         }
     }
 
-    @Test func `a reduction can be written on a command line`() {
+    @Test func `a reduction round-trips through its command-line form`() {
         var reduction = Reduction()
         #expect(reduction.description.isEmpty)
         reduction.faults = [1, 2, 3, 7, 9, 10]
@@ -148,7 +148,7 @@ import Testing
         }
     }
 
-    @Test func `statistics go through a line of text`() {
+    @Test func `statistics round-trip through their text form`() {
         let outcome = Simulation(plan: Plan(seed: 3, profile: .lite)).run()
         let read = Statistics(text: outcome.statistics.text)
         #expect(read?.text == outcome.statistics.text)

@@ -122,7 +122,7 @@ import WAL
     ]
 
     @Test(arguments: stories)
-    func `a run that failed once passes`(story: Story) {
+    func `regression scenarios that once failed now pass`(story: Story) {
         var marks = CoverageTotals()
         for seed in story.seeds {
             var reduction = Reduction()

@@ -61,12 +61,12 @@ struct InvariantCoordinationTests {
         return scene
     }
 
-    @Test func `I37: a lease that ends before its time`() throws {
+    @Test func `I37: detects a lease that expires early`() throws {
         _ = try expire(after: 960, NoEarlyExpiry())
         expectViolation("I37") { _ = try self.expire(after: 940, NoEarlyExpiry()) }
     }
 
-    @Test func `I38: a node that does not measure a timer`() throws {
+    @Test func `I38: detects a node that does not track a lease timer`() throws {
         let invariant = TimersFire()
         let scene = try Scene(invariant)
         var keyspace = Keyspace()
@@ -80,7 +80,7 @@ struct InvariantCoordinationTests {
         expectViolation("I38") { try scene.tell(.ended) }
     }
 
-    @Test func `I42: two holders, one who was overtaken, and a token that does not grow`() throws {
+    @Test func `I42: detects two lock holders, a skipped waiter and a non-increasing token`() throws {
         var script = CoordinationScript()
         let invariant = LocksMatchModel()
         func judge(_ applied: StoreGhost.Applied, _ invariant: LocksMatchModel) throws {
@@ -107,7 +107,7 @@ struct InvariantCoordinationTests {
         #expect(good.locks[0].waiters.count == 2)
     }
 
-    @Test func `I42: keys that stay when their lease has ended`() throws {
+    @Test func `I42: detects keys that outlive their lease`() throws {
         var script = CoordinationScript()
         let invariant = LocksMatchModel()
         let terms = LeaseSettings(id: "L", timeToLive: 1_000)
@@ -128,7 +128,7 @@ struct InvariantCoordinationTests {
         expectViolation("I42") { try invariant.check(applied, ghost, term: Term(1), script.index) }
     }
 
-    @Test func `I47: a message that is lost, or handed out after it was acknowledged`() throws {
+    @Test func `I47: detects a queue message that is lost, or redelivered after its ack`() throws {
         var script = CoordinationScript()
         let invariant = QueueDelivery()
         func judge(_ applied: StoreGhost.Applied) throws {
@@ -152,7 +152,7 @@ struct InvariantCoordinationTests {
         expectViolation("I47") { try judge(received) }
     }
 
-    @Test func `I48: a request that is carried out again, or answered with something else`() throws {
+    @Test func `I48: detects a retried request that is applied again or gets a different response`() throws {
         var script = CoordinationScript()
         let invariant = IdempotencyHolds()
         let once = IdempotencyKey(key: "a", fingerprint: 1)
@@ -170,7 +170,7 @@ struct InvariantCoordinationTests {
         expectViolation("I48") { try judge(second, other, after: first.state) }
     }
 
-    @Test func `I49: a request that is carried out although it was cancelled`() throws {
+    @Test func `I49: detects a cancelled request that is applied`() throws {
         let scene = try Scene(CancelledIsNeverApplied())
         try scene.elect(0, term: 1)
         let opening = Entry(index: LogIndex(1), term: Term(1), kind: .noop, payload: [])

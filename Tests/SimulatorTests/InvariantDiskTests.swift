@@ -35,7 +35,7 @@ struct InvariantDiskTests {
         return scene
     }
 
-    @Test func `I17: an answered write that a power failure would undo`() throws {
+    @Test func `I17: detects an acknowledged write that a power failure would undo`() throws {
         let outcome = Outcome.put(
             PutOutcome(revision: Revision(2), createRevision: Revision(2), version: 1))
         let responded = SimulationEvent.client(0, .applied(token: 1, RequestID(high: 0, low: 1), outcome))
@@ -45,7 +45,7 @@ struct InvariantDiskTests {
         expectViolation("I17") { for _ in 0..<100 { try lying.tell(responded) } }
     }
 
-    @Test func `I44: what was said to be durable is not on the disk`() throws {
+    @Test func `I44: detects data that is reported as durable but is not on disk`() throws {
         let honest = try scene(NothingDurableIsLost(seed: 1), isHonest: true)
         for _ in 0..<1000 { try honest.tell(.durable(0)) }
         let lying = try scene(NothingDurableIsLost(seed: 1), isHonest: false)
@@ -54,7 +54,7 @@ struct InvariantDiskTests {
         for _ in 0..<1000 { try lying.tell(.durable(0)) }
     }
 
-    @Test func `I44: a start without what was durable, or with a vote forgotten`() throws {
+    @Test func `I44: detects a restart that loses durable entries or a vote`() throws {
         let scene = try Scene(NothingDurableIsLost())
         try scene.turn(0, term: 1, vote: 2, entries: [entry(1, 1), entry(2, 1)])
         try scene.sync(0)
@@ -77,7 +77,8 @@ struct InvariantDiskTests {
         expectViolation("I44") { try start(upTo: 2, vote: nil) }
     }
 
-    @Test func `I45: something durable after a failed sync, or a process that goes on`() throws {
+    @Test func `I45: detects a process that reports durability or keeps running after a failed sync`() throws
+    {
         let scene = try Scene(FailedSyncsAreFinal())
         let disk = SimulatedDisk(seed: 1, directories: ["/data", "/data/log"])
         scene.source.machines[0] = (disk, settings(0))
@@ -102,7 +103,7 @@ struct InvariantDiskTests {
         expectViolation("I45") { try scene.tell(.tick) }
     }
 
-    @Test func `I46: a write taken, or its refusal left open, while the disk is full`() throws {
+    @Test func `I46: detects a write that is not definitely rejected while the disk is full`() throws {
         let scene = try Scene(FullDisksRejectWrites())
         let write = Write(
             token: 3, requestID: RequestID(high: 0, low: 3), operation: .increment(key: [1], by: 1),
@@ -119,7 +120,7 @@ struct InvariantDiskTests {
         }
     }
 
-    @Test func `V5: a queue that grows beyond its bound`() throws {
+    @Test func `V5: detects a queue that grows beyond its bound`() throws {
         let scene = try Scene(BoundedQueues())
         var sizes = QueueSizes()
         sizes.outbox = BoundedQueues.outbox
@@ -130,8 +131,7 @@ struct InvariantDiskTests {
         expectViolation("V5") { try scene.tell(.tick) }
     }
 
-    @Test func `every promise has a name and a sentence of its own, and holds where nothing happens`() throws
-    {
+    @Test func `every invariant has a unique name and a description, and holds on an idle cluster`() throws {
         let names = standardInvariants.map(\.name)
         #expect(Set(names).count == names.count)
         #expect(standardInvariants.allSatisfy { $0.promise.hasSuffix(".") })

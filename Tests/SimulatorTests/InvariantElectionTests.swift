@@ -20,14 +20,14 @@ struct InvariantElectionTests {
             .voteRequest(VoteRequest(last: last, isPreVote: isPreVote, isTransfer: false)))
     }
 
-    @Test func `I1: two leaders of one term`() throws {
+    @Test func `I1: detects two leaders in one term`() throws {
         let scene = try Scene(ElectionSafety())
         try scene.elect(0, term: 1)
         try scene.elect(1, term: 2)
         expectViolation("I1") { try scene.turn(2, term: 2, vote: 3) { $0.role = .leader } }
     }
 
-    @Test func `I2: a term, a commit index, a revision that goes back`() throws {
+    @Test func `I2: detects a decreasing term, commit index or revision`() throws {
         let scene = try Scene(MonotonicTerms())
         try scene.turn(0, term: 3)
         expectViolation("I2") { try scene.turn(0, term: 2) }
@@ -38,7 +38,7 @@ struct InvariantElectionTests {
         expectViolation("I2") { try other.turn(2) { $0.state.revision = Revision(1) } }
     }
 
-    @Test func `I2: a durable term forgotten by a restart`() throws {
+    @Test func `I2: detects a durable term that is lost in a restart`() throws {
         let scene = try Scene(MonotonicTerms())
         try scene.turn(0, term: 3)
         try scene.sync(0)
@@ -52,7 +52,7 @@ struct InvariantElectionTests {
         expectViolation("I2") { try scene.observations.recordStart(scene.node(0), state, log: LogGhost()) }
     }
 
-    @Test func `I3: a second vote, a vote taken back, a vote told before it is durable`() throws {
+    @Test func `I3: detects a second vote, a changed vote and a vote sent before it is durable`() throws {
         let scene = try Scene(OneVotePerTerm())
         try scene.turn(0, term: 1, vote: 2)
         expectViolation("I3") { try scene.tell(self.grant(0, 1, 1)) }
@@ -64,7 +64,7 @@ struct InvariantElectionTests {
         expectViolation("I3") { try scene.turn(1, outputs: [.sent(1, self.request(1, 2, 1))]) }
     }
 
-    @Test func `I4: a vote for a candidate that is behind, or that has not asked`() throws {
+    @Test func `I4: detects a vote for a candidate whose log is behind, or an unrequested vote`() throws {
         let scene = try Scene(ElectionRestriction())
         try scene.turn(0, entries: [entry(1, 1), entry(2, 1)])
         let long = request(1, 0, 2, last: position(2, 1))
@@ -78,14 +78,14 @@ struct InvariantElectionTests {
         expectViolation("I4") { try scene.turn(0, term: 6, vote: 2) }
     }
 
-    @Test func `I5: a leader that votes for another in its own term`() throws {
+    @Test func `I5: detects a leader that votes for another node in its own term`() throws {
         let scene = try Scene(LeadersDontVote())
         try scene.elect(0, term: 1)
         try scene.tell(grant(0, 1, 2))
         expectViolation("I5") { try scene.tell(self.grant(0, 1, 1)) }
     }
 
-    @Test func `I6: a pre-vote that changes the term`() throws {
+    @Test func `I6: detects a pre-vote that changes the term or leader`() throws {
         let scene = try Scene(PreVotesChangeNothing())
         let requested = SimulationEvent.received(0, request(1, 0, 2, isPreVote: true))
         try scene.turn(0, inputs: [requested])
@@ -94,7 +94,7 @@ struct InvariantElectionTests {
         expectViolation("I6") { try scene.turn(0, inputs: [requested]) { $0.leader = NodeID(2) } }
     }
 
-    @Test func `I7: elected without a quorum of durable votes, or without being a voter`() throws {
+    @Test func `I7: detects a leader elected without a quorum of durable votes, or as a non-voter`() throws {
         let scene = try Scene(ElectedByVoters())
         try scene.elect(0, term: 1)
         // Three of three vote, but only the candidate's own vote is durable.
@@ -107,7 +107,7 @@ struct InvariantElectionTests {
         expectViolation("I7") { try other.elect(0, term: 1) }
     }
 
-    @Test func `I8: a dead node speaks`() throws {
+    @Test func `I8: detects activity by a dead or paused node`() throws {
         let scene = try Scene(StoppedNodesAreSilent())
         try scene.turn(0)
         try scene.observations.recordDeath(scene.node(0), .killed)
@@ -116,7 +116,7 @@ struct InvariantElectionTests {
         expectViolation("I8") { try scene.tell(self.grant(1, 2, 1)) }
     }
 
-    @Test func `I29: quorums that need not share a node`() throws {
+    @Test func `I29: detects configurations whose quorums need not intersect`() throws {
         let scene = try Scene(QuorumsIntersect(), count: 4)
         scene.source.members = Configuration(voters: [NodeID(1), NodeID(2), NodeID(3)])
         scene.source.configurations[3] = Configuration(
@@ -134,7 +134,7 @@ struct InvariantElectionTests {
         #expect(!QuorumsIntersect.mustIntersect(many, Configuration(voters: (1...20).map { NodeID($0) })))
     }
 
-    @Test func `I30: two changes of members at once, or one before the term is sure`() throws {
+    @Test func `I30: detects overlapping membership changes, or one before the term's first commit`() throws {
         func change(_ index: UInt64, _ term: UInt64, _ voters: [UInt64]) -> Entry {
             Entry(
                 index: LogIndex(index), term: Term(term), kind: .configuration,
@@ -150,7 +150,7 @@ struct InvariantElectionTests {
         expectViolation("I30") { try other.turn(0, entries: [change(3, 1, [1, 2, 3])]) }
     }
 
-    @Test func `I31: a configuration that was truncated and is still used`() throws {
+    @Test func `I31: detects a truncated configuration that is still in use`() throws {
         let members = Configuration(voters: [NodeID(1), NodeID(2)])
         let change = Entry(
             index: LogIndex(1), term: Term(1), kind: .configuration, payload: members.encode())
@@ -161,7 +161,7 @@ struct InvariantElectionTests {
         expectViolation("I31") { try scene.turn(1, entries: [change]) }
     }
 
-    @Test func `transfer: a leader that hands over and goes on writing`() throws {
+    @Test func `transfer: detects a leader that appends during a leadership transfer`() throws {
         let scene = try Scene(TransferBlocksWrites())
         try scene.elect(0, term: 1)
         try scene.turn(0, entries: [entry(2, 1)]) { $0.transferTarget = NodeID(2) }
@@ -169,7 +169,8 @@ struct InvariantElectionTests {
         expectViolation("transfer") { try scene.turn(0, entries: [entry(3, 1)]) }
     }
 
-    @Test func `quorum: a leader that hears nobody and goes on`() throws {
+    @Test func `quorum: detects a leader that does not step down after losing contact with a quorum`() throws
+    {
         let scene = try Scene(LeadersCheckQuorum())
         scene.source.leadingSince = .zero
         scene.source.peers[0] = [2, 3].map {

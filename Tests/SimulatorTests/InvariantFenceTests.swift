@@ -38,7 +38,7 @@ struct InvariantFenceTests {
     }
 
     @Test
-    func `I43: a fenced write that is carried out when another holds the lock, or refused when it is held`()
+    func `I43: detects a write applied with a stale fence, or rejected with a valid one`()
         throws
     {
         var script = CoordinationScript()
@@ -79,7 +79,7 @@ struct InvariantFenceTests {
         expectViolation("I43") { try judge(wrong, late.state) }
     }
 
-    @Test func `I43: what a client was told, when its fence was lost on the way to the log`() throws {
+    @Test func `I43: detects a fenced write whose fence was dropped before it reached the log`() throws {
         let invariant = FencesHold()
         let scene = try Scene(invariant)
         try scene.elect(0, term: 1)
@@ -103,7 +103,7 @@ struct InvariantFenceTests {
         expectViolation("I43") { try invariant.handle(.returned(reported(outcome)), scene.observations) }
     }
 
-    @Test func `I48: whoever repeats a request that waits is told how it ended, once it has`() throws {
+    @Test func `I48: a retry of a waiting request must return the final outcome once there is one`() throws {
         var script = CoordinationScript()
         let invariant = IdempotencyHolds()
         let once = IdempotencyKey(key: "a", fingerprint: 1)
@@ -128,7 +128,7 @@ struct InvariantFenceTests {
         expectViolation("I48") { try judge(reported, parked.outcome, after: given.state) }
     }
 
-    @Test func `I50: a barrier that opens too early, and one that stays whole when a party is lost`() throws {
+    @Test func `I50: detects a barrier that opens early, or does not break when a party is lost`() throws {
         var script = CoordinationScript()
         let invariant = BarriersMatchModel()
         func judge(_ applied: StoreGhost.Applied, by invariant: BarriersMatchModel) throws {
@@ -154,7 +154,7 @@ struct InvariantFenceTests {
         expectViolation("I50") { try judge(unreported, by: invariant) }
     }
 
-    @Test func `I50: generations, members that leave together, and a barrier that stays open`() throws {
+    @Test func `I50: the barrier model covers generations, leaving together and one-shot barriers`() throws {
         var script = CoordinationScript()
         let invariant = BarriersMatchModel()
         func leave(_ member: String, wait: Int64 = 0) -> Store.Operation {

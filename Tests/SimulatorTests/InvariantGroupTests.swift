@@ -47,7 +47,7 @@ struct InvariantGroupTests {
 
     private struct Missing: Error {}
 
-    @Test func `I54: members that give partitions up before others begin`() throws {
+    @Test func `I54: accepts members that release partitions before others take them over`() throws {
         var members = try Members()
         #expect(try members.join("a").partitions.count == 4)
         #expect(try members.join("b").partitions.isEmpty)
@@ -59,7 +59,7 @@ struct InvariantGroupTests {
     }
 
     @Test(arguments: [(900, true), (1_000, false)])
-    func `I54: a partition that is taken from a member which may still work on it`(
+    func `I54: detects a partition reassigned while its owner may still be processing it`(
         milliseconds: Int, isEarly: Bool
     ) throws {
         var members = try Members()
@@ -75,7 +75,7 @@ struct InvariantGroupTests {
     }
 
     @Test(arguments: [(900, true), (1_000, false)])
-    func `I57: an office that is given to another while its holder may still think that it leads`(
+    func `I57: detects an election won while the previous holder may still believe it leads`(
         milliseconds: Int, isEarly: Bool
     ) throws {
         let invariant = HoldersStopInTime()
@@ -106,7 +106,7 @@ struct InvariantGroupTests {
         }
     }
 
-    @Test func `I55: a part that is done is handed out again, and another result takes its place`() throws {
+    @Test func `I55: detects a completed job part that is reassigned, or whose result is replaced`() throws {
         var script = CoordinationScript()
         let invariant = JobsMatchModel()
         func judge(_ applied: StoreGhost.Applied) throws {
@@ -134,7 +134,7 @@ struct InvariantGroupTests {
         expectViolation("I55") { try judge(refused) }
     }
 
-    @Test func `I56: a schedule that adds a task before its time, and one twice in a minute`() throws {
+    @Test func `I56: detects a schedule that fires early, or twice in one minute`() throws {
         var script = CoordinationScript()
         let invariant = SchedulesKeepTime()
         func judge(_ applied: StoreGhost.Applied) throws {

@@ -14,7 +14,7 @@ struct InvariantLogTests {
                 AppendResponse(previous: .origin, outcome: .matched(upTo: LogIndex(index)))))
     }
 
-    @Test func `I9: one position with two contents, or after two logs`() throws {
+    @Test func `I9: detects logs that share an index and term but differ in content or prefix`() throws {
         let scene = try Scene(LogMatching())
         try scene.turn(0, entries: [entry(1, 1), put(2, 1, request: 1)])
         try scene.turn(1, entries: [entry(1, 1), put(2, 1, request: 1)])
@@ -24,7 +24,7 @@ struct InvariantLogTests {
         expectViolation("I9") { try other.turn(1, entries: [entry(1, 2), entry(2, 3)]) }
     }
 
-    @Test func `I9: a start with an entry that nobody has made`() throws {
+    @Test func `I9: detects a restart with an entry that no node created`() throws {
         let scene = try Scene(LogMatching())
         try scene.turn(0, entries: [entry(1, 1)])
         #expect(scene.observations.recoveredLog(base: .origin, upTo: LogIndex(1)) { _ in Term(1) } != nil)
@@ -33,7 +33,7 @@ struct InvariantLogTests {
         expectViolation("I9") { try scene.observations.recordStart(scene.node(0), NodeState(), log: log) }
     }
 
-    @Test func `I10: a leader that replaces an entry`() throws {
+    @Test func `I10: detects a leader that overwrites its own entries`() throws {
         let scene = try Scene(LeadersOnlyAppend())
         try scene.elect(0, term: 1)
         try scene.turn(0, entries: [put(2, 1, request: 1)])
@@ -41,7 +41,7 @@ struct InvariantLogTests {
         expectViolation("I10") { try scene.turn(0, resetTo: position(5, 1)) }
     }
 
-    @Test func `I11: an entry of an old term committed by counting`() throws {
+    @Test func `I11: detects an entry of an earlier term committed by counting replicas`() throws {
         let scene = try Scene(CommittedInOwnTerm())
         try scene.turn(0, entries: [put(1, 1, request: 1)])
         try scene.elect(0, term: 2)
@@ -52,7 +52,7 @@ struct InvariantLogTests {
         expectViolation("I11") { try other.turn(1) { $0.commit = LogIndex(1) } }
     }
 
-    @Test func `I12: committed by the leader and one that has it only in memory`() throws {
+    @Test func `I12: detects a commit that counts a follower's unsynced entry`() throws {
         let scene = try Scene(CommittedIsDurable())
         try scene.elect(0, term: 1)
         try scene.turn(1, entries: [entry(1, 1)])
@@ -63,7 +63,7 @@ struct InvariantLogTests {
         try other.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
     }
 
-    @Test func `I13: elected without what is committed`() throws {
+    @Test func `I13: detects a leader elected without all committed entries`() throws {
         let scene = try Scene(LeaderCompleteness())
         try scene.elect(0, term: 1)
         for node in 0..<2 {
@@ -74,7 +74,7 @@ struct InvariantLogTests {
         expectViolation("I13") { try scene.elect(2, term: 2) }
     }
 
-    @Test func `I14: a committed entry removed, an equal entry removed`() throws {
+    @Test func `I14: detects truncation of a committed or matching entry`() throws {
         let scene = try Scene(CommittedNeverTruncated())
         try scene.elect(0, term: 1)
         try scene.commit([entry(1, 1), put(2, 1, request: 1)], by: 0)
@@ -91,7 +91,7 @@ struct InvariantLogTests {
         expectViolation("I14") { try equal.turn(0, entries: [entry(1, 1)]) }
     }
 
-    @Test func `I15: a match that shrinks, or that is not durable`() throws {
+    @Test func `I15: detects a match index that decreases or is not durable on the follower`() throws {
         func peer(_ match: UInt64, next: UInt64) -> PeerView {
             PeerView(
                 id: NodeID(2), isLearner: false, match: LogIndex(match), next: LogIndex(next),
@@ -116,7 +116,7 @@ struct InvariantLogTests {
         expectViolation("I15") { try other.turn(0, inputs: [response]) }
     }
 
-    @Test func `I16: a gap, a term that decreases, an entry that is only in memory`() throws {
+    @Test func `I16: detects a log gap, a decreasing term and an entry that exists only in memory`() throws {
         let scene = try Scene(LogsAreContiguous())
         try scene.turn(0, entries: [entry(1, 1)])
         expectViolation("I16") { try scene.turn(0, entries: [entry(3, 1)]) }
@@ -126,7 +126,7 @@ struct InvariantLogTests {
         expectViolation("I16") { try cut.turn(0) { $0.first = LogIndex(5) } }
     }
 
-    @Test func `I17m: a term or an entry told before it is durable`() throws {
+    @Test func `I17m: detects a term or an entry acknowledgement sent before it is durable`() throws {
         let scene = try Scene(DurableBeforeSent())
         try scene.elect(0, term: 1)
         try scene.turn(1, entries: [entry(1, 1)])
@@ -144,7 +144,7 @@ struct InvariantLogTests {
         }
     }
 
-    @Test func `I18: two nodes that commit different entries`() throws {
+    @Test func `I18: detects two nodes that commit different entries at one index`() throws {
         let scene = try Scene(StateMachineSafety())
         try scene.elect(0, term: 1)
         try scene.turn(0) { $0.commit = LogIndex(1) }
@@ -153,7 +153,7 @@ struct InvariantLogTests {
         expectViolation("I18") { try scene.turn(2) { $0.commit = LogIndex(1) } }
     }
 
-    @Test func `I20: applied before it is committed`() throws {
+    @Test func `I20: detects an entry applied before it is committed`() throws {
         let scene = try Scene(AppliedIsCommitted())
         try scene.turn(0, entries: [entry(1, 1)])
         expectViolation("I20") { try scene.turn(0) { $0.applied = LogIndex(1) } }

@@ -13,7 +13,7 @@ struct InvariantMemberTests {
         return Entry(index: LogIndex(index), term: Term(1), kind: .configuration, payload: next.encode())
     }
 
-    @Test func `I31: a start with members that are not those of the log`() throws {
+    @Test func `I31: detects a restart with a configuration that differs from the log's`() throws {
         let scene = try Scene(LatestConfiguration())
         try scene.elect(0, term: 1)
         scene.source.members = Configuration(voters: [NodeID(1), NodeID(2)])
@@ -29,7 +29,7 @@ struct InvariantMemberTests {
         expectViolation("I31") { try scene.observations.recordStart(node, node.now, log: log) }
     }
 
-    @Test func `I32: somebody who was removed asks for votes, or comes back`() throws {
+    @Test func `I32: detects a removed member that campaigns or is added back`() throws {
         let scene = try Scene(RemovalIsPermanent())
         try scene.elect(0, term: 1)
         scene.node(1).isRemoved = true
@@ -40,7 +40,7 @@ struct InvariantMemberTests {
         expectViolation("I32") { try scene.commit([change(3, [1, 2, 3])], by: 0) }
     }
 
-    @Test func `I32: a leader that goes on leading who was removed`() throws {
+    @Test func `I32: detects a leader that keeps sending heartbeats to a removed member`() throws {
         let scene = try Scene(RemovalIsPermanent())
         try scene.elect(0, term: 1)
         let beat = message(0, 2, 1, .heartbeat(Heartbeat(commit: .zero, round: 0)))
@@ -51,7 +51,7 @@ struct InvariantMemberTests {
         expectViolation("I32") { try scene.tell(.sent(0, beat)) }
     }
 
-    @Test func `I60: a vote for somebody who holds nothing`() throws {
+    @Test func `I60: detects the promotion of a member that has not caught up`() throws {
         let scene = try Scene(PromotionAfterCatchUp())
         var settings = RestoreSettings(
             dataDirectory: "/data", nodeName: "n1", cluster: ClusterID(1), voters: [],

@@ -32,7 +32,7 @@ struct InvariantStoreTests {
         .client(0, .applied(token: 7, request, outcome))
     }
 
-    @Test func `I19: a replica with other numbers, or with other records`() throws {
+    @Test func `I19: detects a replica with a different revision or different keys`() throws {
         let scene = try scene(EqualStates())
         scene.node(0).now.applied = LogIndex(1)
         expectViolation("I19") {
@@ -45,7 +45,7 @@ struct InvariantStoreTests {
         expectViolation("I19") { try scene.tell(.ended) }
     }
 
-    @Test func `I21 and I22: what the ledger does is consistent`() throws {
+    @Test func `I21 and I22: a valid sequence of commands violates neither invariant`() throws {
         let scene = try Scene(RevisionsAreConsecutive(), AllOrNothing())
         try scene.elect(0, term: 1)
         let puts = [BatchPut(key: [1], value: [1]), BatchPut(key: [2], value: [2])]
@@ -61,7 +61,7 @@ struct InvariantStoreTests {
         #expect(scene.observations.store.state(at: LogIndex(6))?.compactRevision == Revision(2))
     }
 
-    @Test func `I21: a revision that jumps`() throws {
+    @Test func `I21: detects a skipped revision`() throws {
         let invariant = RevisionsAreConsecutive()
         var after = StoreGhost.Applied(state: Fingerprint())
         after.state.revision = Revision(3)
@@ -71,7 +71,7 @@ struct InvariantStoreTests {
         expectViolation("I21") { try invariant.check(after, after: Fingerprint(), LogIndex(1)) }
     }
 
-    @Test func `I22: a refused command that changes something`() throws {
+    @Test func `I22: detects a rejected command that changes the state`() throws {
         let invariant = AllOrNothing()
         var after = Fingerprint()
         after.count = 1
@@ -84,12 +84,12 @@ struct InvariantStoreTests {
         }
     }
 
-    @Test func `I23: a request that is committed twice`() throws {
+    @Test func `I23: detects a request that is committed twice`() throws {
         let scene = try scene(ExactlyOnce())
         expectViolation("I23") { try scene.commit([put(3, 1, request: 1)], by: 0) }
     }
 
-    @Test func `I24 and I25: applying again, and after a checkpoint, does the same`() throws {
+    @Test func `I24 and I25: reapplying entries, also from a checkpoint, gives the same state`() throws {
         let scene = try Scene(ApplyingIsDeterministic(), CheckpointsAreComplete())
         try scene.elect(0, term: 1)
         var entries = [entry(1, 1)]
@@ -101,7 +101,7 @@ struct InvariantStoreTests {
         #expect(scene.observations.committedLog.lastIndex == LogIndex(130))
     }
 
-    @Test func `I26: a checkpoint that holds something else, or that names another entry`() throws {
+    @Test func `I26: detects a checkpoint with the wrong state or the wrong log position`() throws {
         let scene = try scene(SnapshotsAreReplays())
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
         let good = scene.observations.store.keyspace
@@ -118,7 +118,7 @@ struct InvariantStoreTests {
         expectViolation("I26") { try scene.tell(.started(2)) }
     }
 
-    @Test func `I26: a checkpoint with other members than the log`() throws {
+    @Test func `I26: detects a checkpoint whose configuration differs from the log's`() throws {
         let scene = try scene(SnapshotsAreReplays())
         scene.source.members = Configuration(voters: [NodeID(1)])
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
@@ -128,14 +128,14 @@ struct InvariantStoreTests {
         }
     }
 
-    @Test func `I27: an install that takes a node back`() throws {
+    @Test func `I27: detects a snapshot install that leaves the applied index behind the snapshot`() throws {
         let scene = try scene(InstallsOnlyAdvance())
         let reference = SnapshotReference(position: position(5, 1), configuration: scene.source.members)
         let loaded = SimulationEvent.event(1, .checkpoint(.snapshotLoaded(Keyspace(), reference)))
         expectViolation("I27") { try scene.turn(1, inputs: [loaded]) { $0.applied = LogIndex(3) } }
     }
 
-    @Test func `I28: a log cut below no checkpoint`() throws {
+    @Test func `I28: detects log compaction that no checkpoint covers`() throws {
         let scene = try scene(CompactionIsCovered())
         let reference = SnapshotReference(position: position(2, 1), configuration: scene.source.members)
         expectViolation("I28") { try scene.tell(.effect(0, .log(.compact(below: LogIndex(3), reference)))) }
@@ -153,7 +153,7 @@ struct InvariantStoreTests {
 
     // MARK: Reads
 
-    @Test func `I33: a read that does not see what was committed when it began`() throws {
+    @Test func `I33: detects a read that misses entries committed before it began`() throws {
         let scene = try Scene(FreshReads())
         try scene.elect(0, term: 1)
         try scene.commit([entry(1, 1)], by: 0)
@@ -171,7 +171,7 @@ struct InvariantStoreTests {
         return record
     }
 
-    @Test func `I33: a client that is shown less than another one was told before`() throws {
+    @Test func `I33: detects a read older than a revision that was already returned to a client`() throws {
         let scene = try Scene(FreshReads())
         let get = ClientAction.get([1], isStale: false)
         try scene.tell(.invoked(record(0, get, nil)))
@@ -182,14 +182,14 @@ struct InvariantStoreTests {
         expectViolation("I33") { try scene.tell(.returned(record(1, get, .item(nil, at: Revision(3))))) }
     }
 
-    @Test func `I34: an index named by a leader that has committed nothing in its term`() throws {
+    @Test func `I34: detects a read index from a leader that has committed nothing in its term`() throws {
         let scene = try scene(ReadIndexInOwnTerm())
         let response = Message.Body.readIndexResponse(token: 1, index: LogIndex(2))
         try scene.tell(.sent(0, message(0, 1, 1, response)))
         expectViolation("I34") { try scene.tell(.sent(1, message(1, 2, 2, response))) }
     }
 
-    @Test func `I35: a read that mixes revisions, or names one that does not exist`() throws {
+    @Test func `I35: detects a read that mixes revisions or reports a nonexistent one`() throws {
         let scene = try scene(ReadsMatchRevision())
         let item = Item(
             key: Array("a".utf8), value: Array("1".utf8), createRevision: Revision(2),
@@ -208,7 +208,7 @@ struct InvariantStoreTests {
 
     // MARK: Responses
 
-    @Test func `answers: a write answered that is not committed, or with another outcome`() throws {
+    @Test func `answers: detects a response to an uncommitted write, or with the wrong outcome`() throws {
         let scene = try scene(ResponsesMatchLog())
         let outcome = Outcome.put(
             PutOutcome(revision: Revision(2), createRevision: Revision(2), version: 1))
@@ -225,7 +225,7 @@ struct InvariantStoreTests {
         }
     }
 
-    @Test func `refusals: a write refused for certain that is committed`() throws {
+    @Test func `refusals: detects a definitely rejected write that is committed`() throws {
         let scene = try scene(RejectedWritesNeverCommit())
         try scene.tell(.client(0, .rejected(token: 1, request, .unknown)))
         expectViolation("refusals") {

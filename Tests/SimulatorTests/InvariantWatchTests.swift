@@ -9,7 +9,7 @@ import Testing
 
 @testable import Simulator
 
-@Suite struct `Promises of watches` {
+@Suite struct `Watch invariants` {
     private let puts = [
         BatchPut(key: Array("k1".utf8), value: [1]), BatchPut(key: Array("k2".utf8), value: [2]),
     ]
@@ -46,17 +46,17 @@ import Testing
 
     private var batch: Entry { command(2, 1, request: 1, .batch(puts, createOnly: false)) }
 
-    @Test func `G1: a watch is told what was committed`() throws {
+    @Test func `G1: accepts a watch that delivers exactly the committed changes`() throws {
         try tell(
             keyspace(entry(1, 1), batch), keyspace(entry(1, 1), batch, put(3, 1, request: 2, value: "3")))
     }
 
-    @Test func `G1: a watch is told half a revision`() throws {
+    @Test func `G1: detects a watch that delivers only part of a revision`() throws {
         let half = keyspace(entry(1, 1), put(2, 1, request: 1, value: "1"))
         expectViolation("G1") { try tell(half) }
     }
 
-    @Test func `G1: a watch is told what nobody committed`() throws {
+    @Test func `G1: detects a watch that delivers an uncommitted change`() throws {
         let more = keyspace(
             entry(1, 1), batch, put(3, 1, request: 2, value: "3"), put(4, 1, request: 3, value: "4"))
         expectViolation("G1") { try tell(more) }

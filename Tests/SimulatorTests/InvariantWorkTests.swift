@@ -38,7 +38,7 @@ struct InvariantWorkTests {
 
     private struct Missing: Error {}
 
-    @Test func `I51: a finished task that is handed out again, and one that another finishes`() throws {
+    @Test func `I51: detects a finished task that is reassigned, or completed with another token`() throws {
         var script = CoordinationScript()
         let invariant = TasksMatchModel()
         let (id, token, steps) = try finish(&script)
@@ -53,7 +53,7 @@ struct InvariantWorkTests {
         expectViolation("I51") { try judge(invariant, late, script) }
     }
 
-    @Test func `I51: a task that begins before the one that it comes after is completed`() throws {
+    @Test func `I51: detects a task that becomes ready before its dependency completes`() throws {
         var script = CoordinationScript()
         let invariant = TasksMatchModel()
         let first = try script.apply(.act(add()))
@@ -70,7 +70,7 @@ struct InvariantWorkTests {
         expectViolation("I51") { try judge(blind, ready, other) }
     }
 
-    @Test func `I51: a worker whose lease has ended keeps its tasks`() throws {
+    @Test func `I51: detects a worker that keeps its tasks after its lease expires`() throws {
         var script = CoordinationScript()
         let invariant = TasksMatchModel()
         let register: any TaskAction = RegisterWorker(worker: "w", timeToLive: 500, capacity: 2, labels: [])
@@ -106,7 +106,7 @@ struct InvariantWorkTests {
         expectViolation("I51") { try judge(faulty, wrong, script) }
     }
 
-    @Test func `I52: a claim and a message that end too early`() throws {
+    @Test func `I52: detects a task claim or a message that expires early`() throws {
         for (milliseconds, isEarly) in [(960, false), (940, true)] {
             var script = CoordinationScript()
             let letter = OutgoingMessage(
@@ -133,7 +133,7 @@ struct InvariantWorkTests {
         }
     }
 
-    @Test func `I53: a message that is lost, comes back, or overtakes another`() throws {
+    @Test func `I53: detects a message that is lost, reappears or is reordered`() throws {
         var script = CoordinationScript()
         let invariant = MessagesInOneOrder()
         func judge(_ applied: StoreGhost.Applied) throws {

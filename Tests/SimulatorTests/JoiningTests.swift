@@ -47,7 +47,7 @@ import WAL
             on: disk)
     }
 
-    @Test func `who is cut short while it joins begins anew, or fetches what it lacks`() throws {
+    @Test func `a node that crashes while joining starts over or fetches the missing state`() throws {
         var random = SeededRandom(seed: 1)
         var (anew, later, death) = (0, 0, 0)
         while true {
@@ -70,7 +70,7 @@ import WAL
         #expect(anew > 5 && later > 0, "\(anew) and \(later) of \(death)")
     }
 
-    @Test func `a new cluster finds nothing of a state that was cut short`() throws {
+    @Test func `a new cluster inherits no state from an interrupted join`() throws {
         var random = SeededRandom(seed: 1)
         var death = 0
         while true {
@@ -88,7 +88,7 @@ import WAL
         #expect(death > 10)
     }
 
-    @Test func `a folder that has lost its identity file is refused, and loses nothing`() throws {
+    @Test func `a directory that has lost its identity file is rejected and keeps its checkpoints`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try join(disk)
         try disk.remove("/data/n/identity")
@@ -110,7 +110,7 @@ import WAL
         #expect(try VoterState.read(from: "/data/n", on: disk) == status)
     }
 
-    @Test func `who was told that it was removed gets no vote back`() throws {
+    @Test func `a node notified of its removal never regains its vote`() throws {
         let disk = SimulatedDisk(seed: 1, directories: ["/data"])
         try join(disk)
         var restored = try restore(settings(4), disk: disk, seed: 1, now: .zero)

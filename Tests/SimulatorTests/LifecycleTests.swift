@@ -8,7 +8,7 @@ import Testing
     private let restored = HistoryStamp(origin: 5, id: HistoryID(2), since: LogIndex(9))
     private var ledger = HistoryLedger()
 
-    @Test(arguments: UInt64(1)...4) func `a seed passes, and is the same run each time`(seed: UInt64) {
+    @Test(arguments: UInt64(1)...4) func `a lifecycle seed passes and reproduces the same run`(seed: UInt64) {
         let (first, second) = (LifecycleSimulation(seed: seed).run(), LifecycleSimulation(seed: seed).run())
         #expect(first.violation == nil && first.statistics.completed > 0)
         #expect(first.hash == second.hash)
@@ -32,7 +32,7 @@ import Testing
             .invariant
     }
 
-    @Test mutating func `mixed histories are violations`() {
+    @Test mutating func `mixed cluster histories are violations`() {
         let found = [
             state(old, digest: 1, command: 7), state(old, digest: 1, command: 7, earlier: old),
             state(restored, digest: 2, command: 7), state(restored, digest: 2, earlier: old),
@@ -41,7 +41,7 @@ import Testing
         #expect(found == [nil, nil, "H1", "H1", "H2", "H3"])
     }
 
-    @Test mutating func `repeated, shrinking and large numbers are violations`() {
+    @Test mutating func `repeated, decreasing and oversized fencing tokens are violations`() {
         let unrelated = HistoryStamp(id: HistoryID(3), since: LogIndex(3))
         let before = [old, unrelated].map { ledger.checkNumber(10, .fencingToken, in: $0) }
         #expect(before == [nil, nil])

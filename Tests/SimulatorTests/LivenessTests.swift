@@ -54,20 +54,20 @@ import Testing
         }
     }
 
-    @Test func `a cluster that is left alone passes, with a transfer and a cut link at the end`() {
+    @Test func `an undisturbed cluster passes, including the final leadership transfer and link cut`() {
         let found = verdict(transfer: true, cut: true, nil)
         #expect(found.violation == nil)
         #expect(found.at < Instant.zero + .seconds(15))
     }
 
-    @Test func `one machine's trouble that is everybody's`() {
+    @Test func `V8: detects a cluster-wide outage during a single machine's fault`() {
         let ordeal = MachineFault(kind: .vanishes, affectsLeader: true)
         #expect(verdict(ordeal: ordeal, nil).violation == nil)
         let saboteur = Saboteur(when: { $0.progress.machineFault != nil }, harm: Self.cutEverything)
         #expect(verdict(ordeal: ordeal, saboteur).violation?.invariant == "V8")
     }
 
-    @Test func `no leader`() {
+    @Test func `V1: detects a cluster that elects no leader`() {
         let saboteur = Saboteur(when: { $0.phase == .liveness }, harm: Self.cutEverything)
         let found = verdict(saboteur)
         #expect(saboteur.hasActed)
@@ -75,7 +75,7 @@ import Testing
         #expect(found.violation?.details.contains("no leader within ten election timeouts") == true)
     }
 
-    @Test func `nobody is answered`() {
+    @Test func `V2: detects clients that get no responses`() {
         let saboteur = Saboteur(when: { $0.phase == .settling }) { simulation in
             for node in simulation.nodes { node.clientPartitions += 1 }
         }
@@ -84,7 +84,7 @@ import Testing
         #expect(found.violation?.invariant == "V2")
     }
 
-    @Test func `one node does not catch up`() {
+    @Test func `V2 or V3: detects a node that does not catch up`() {
         // The node hears from its leader and clients reach the others, but its disk never completes a write.
         let saboteur = Saboteur(when: { $0.phase == .settling }) { simulation in
             guard let leader = simulation.leader else { return }
@@ -96,7 +96,7 @@ import Testing
         #expect(found.at > Instant.zero + .seconds(40))
     }
 
-    @Test func `leadership that does not arrive where it was handed to`() {
+    @Test func `V1: detects a leadership transfer whose target does not become leader`() {
         let saboteur = Saboteur(when: { $0.progress.check?.kind == .transfer }) { simulation in
             guard let target = simulation.progress.check?.leader else { return }
             Self.isolate(target, simulation)
@@ -107,7 +107,7 @@ import Testing
         #expect(found.violation?.details.contains("did not become leader after a transfer") == true)
     }
 
-    @Test func `a leader that falls because one link is cut`() {
+    @Test func `V4: detects a leader that loses leadership during the single-link cut`() {
         let saboteur = Saboteur(when: { $0.progress.check?.kind == .cut }) { simulation in
             guard let leader = simulation.progress.check?.leader else { return }
             Self.isolate(leader, simulation)

@@ -49,7 +49,7 @@ import Testing
     }
 
     @Test(arguments: ["all", "disks", "checkpoints", "reads", "one-fault", "turns"])
-    func `equal digests behave equally`(_ scope: String) {
+    func `states with equal digests behave identically`(_ scope: String) {
         var explorer = Self.explorer(scope, states: 1500)
         let bounds = explorer.bounds
         var differences = 0
@@ -91,7 +91,7 @@ import Testing
         return actions
     }
 
-    @Test func `digests tell states and messages apart`() {
+    @Test func `distinct states and messages have distinct digests`() {
         var explorer = Self.explorer("one-fault", states: 3000)
         var seen: Set<StateDigest> = []
         for number in 0..<explorer.messages.count {
@@ -110,7 +110,7 @@ import Testing
         explorer.transitions = 0
     }
 
-    @Test func `exact digests tell times and random states apart, relative ones do not`() {
+    @Test func `exact digests distinguish times and random states, and relative digests do not`() {
         func raft(seed: UInt64, now: Instant) -> Raft {
             let snapshot = SnapshotReference(
                 position: .origin, configuration: Configuration(voters: [NodeID(1), NodeID(2)]))
@@ -132,7 +132,7 @@ import Testing
         #expect(digest(one, relativeTo: nil) != digest(raft(seed: 2, now: .zero), relativeTo: nil))
     }
 
-    @Test func `digests never change`() {
+    @Test func `state digests match their pinned values`() {
         var hasher = StateHasher()
         for number in 0..<100 as Range<UInt64> { hasher.feed(number) }
         hasher.feed(LogPosition(index: LogIndex(3), term: Term(2)))
@@ -144,7 +144,7 @@ import Testing
         #expect(renamed.digest == plain.digest)
     }
 
-    @Test func `the set of visited states keeps what it was given`() {
+    @Test func `the visited set retains every inserted digest, even with collisions`() {
         var visited = ModelChecker.VisitedSet()
         var generator = SeededRandom(seed: 7)
         var digests: [StateDigest] = [

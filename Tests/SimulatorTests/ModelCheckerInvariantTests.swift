@@ -18,14 +18,14 @@ import Testing
         .voteResponse(VoteResponse(granted: granted, isPreVote: false))
     }
 
-    @Test func `each invariant has a name and words of its own`() {
+    @Test func `each invariant has a unique name and a description`() {
         let names = ModelChecker.invariants.map(\.name)
         #expect(Set(names).count == names.count)
         #expect(names.count >= 20)
         #expect(ModelChecker.invariants.allSatisfy { $0.words.last == "." })
     }
 
-    @Test func `what is not on disk must not be said`() {
+    @Test func `sending a term, vote or acknowledgement before it is durable is a violation`() {
         var member = Self.member
         let vote = Self.message(Self.vote(true))
         let heartbeat = Self.message(.heartbeatResponse(round: 0))
@@ -44,7 +44,7 @@ import Testing
         #expect(Invariants.failure(sending: response, member) == nil)
     }
 
-    @Test func `a hard state only grows`() {
+    @Test func `a hard state that regresses or changes its vote is a violation`() {
         let old = HardState(term: Term(2), vote: NodeID(1), commit: LogIndex(3))
         func failure(_ term: UInt64, _ vote: UInt64?, _ commit: UInt64) -> Bool {
             let new = HardState(term: Term(term), vote: vote.map { NodeID($0) }, commit: LogIndex(commit))
@@ -54,7 +54,7 @@ import Testing
         #expect(failure(1, 1, 3) && failure(2, 2, 3) && failure(2, nil, 3) && failure(2, 1, 2))
     }
 
-    @Test func `the memory of the world knows two leaders, strange commits and stale reads`() {
+    @Test func `the ghost state detects two leaders, invalid commits and stale reads`() {
         var ghost = ModelChecker.Ghost()
         #expect(ghost.elected(0, in: 1) == nil)
         #expect(ghost.elected(0, in: 1) == nil)
@@ -75,7 +75,7 @@ import Testing
         #expect(ghost.responded(3, nil) == nil)
     }
 
-    @Test func `worlds that break a promise are told from those that do not`() throws {
+    @Test func `the invariants distinguish violating cluster states from valid ones`() throws {
         // Node 1 leads, all have its first entry.
         var bounds = ModelChecker.Bounds()
         bounds.start = .led

@@ -29,7 +29,7 @@ extension ModelChecker.Bounds {
         return search
     }
 
-    @Test func `an election with a crash is explored whole, in as many states as ever`() {
+    @Test func `an election with a crash is fully explored in the expected number of states`() {
         var bounds = ModelChecker.Bounds.tiny
         bounds.crashes = 1
         let result = ModelChecker.explore(bounds)
@@ -39,7 +39,7 @@ extension ModelChecker.Bounds {
         #expect(result.progress.transitions == 4099)
     }
 
-    @Test func `two elections in order, with one fault of any kind, are explored whole`() {
+    @Test func `two elections with ordered delivery and one fault of any kind are fully explored`() {
         var bounds = ModelChecker.Bounds.tiny
         bounds.order = .whole
         bounds.start = .led
@@ -61,7 +61,7 @@ extension ModelChecker.Bounds {
         #expect(result.progress.states == 4873)
     }
 
-    @Test func `all scopes hold as far as they are searched here`() {
+    @Test func `no scope has a violation in its first 600 states`() {
         for scope in ModelChecker.scopes {
             #expect(scope.bounds.problem == nil)
             var search = ModelChecker.Search()
@@ -79,7 +79,7 @@ extension ModelChecker.Bounds {
         #expect(ModelChecker.explore(bounds, search) == ModelChecker.explore(bounds, search))
     }
 
-    @Test func `states that differ only in names count once`() {
+    @Test func `symmetry reduction merges states that differ only in node IDs`() {
         var bounds = ModelChecker.Bounds.tiny
         let merged = ModelChecker.explore(bounds)
         bounds.usesSymmetryReduction = false
@@ -90,7 +90,7 @@ extension ModelChecker.Bounds {
         #expect(merged.progress.depth == apart.progress.depth)
     }
 
-    @Test func `a broken promise is found with the fewest steps, which lead to it`() throws {
+    @Test func `a violation is reported with a shortest trace`() throws {
         let search = Self.search { $0.nodes.contains { $0.role == .leader } ? "there is a leader" : nil }
         let result = ModelChecker.explore(.tiny, search)
         let violation = try #require(result.violation)
@@ -111,7 +111,7 @@ extension ModelChecker.Bounds {
         #expect(violation.trace.contains("      node 1: leader, term 1, vote 1, log [0] 1, commit 0"))
     }
 
-    @Test func `a given start is part of the trace`() throws {
+    @Test func `the trace includes the steps that set up the start state`() throws {
         var bounds = ModelChecker.Bounds.tiny
         bounds.start = .led
         bounds.entries = 1
@@ -122,7 +122,7 @@ extension ModelChecker.Bounds {
         #expect(violation.trace.contains { $0.hasSuffix("log [0] 1 1c, commit 2") })
     }
 
-    @Test func `a search ends where it is told to`() {
+    @Test func `a search stops at its state limit, at its memory limit or when interrupted`() {
         let bounds = ModelChecker.scopes[0].bounds
         var search = ModelChecker.Search()
         search.states = 1000
@@ -136,7 +136,7 @@ extension ModelChecker.Bounds {
         #expect(ModelChecker.explore(bounds, search).ending == .interrupted)
     }
 
-    @Test func `who stops the process in the core is told by the last step before`() {
+    @Test func `the step that crashes the core can be traced from the last recorded step`() {
         var last: (state: Int, step: UInt32)?
         var search = ModelChecker.Search()
         search.states = 50
@@ -150,7 +150,7 @@ extension ModelChecker.Bounds {
         #expect(trace.last?.first != " ")
     }
 
-    @Test func `bounds that make no sense are named`() {
+    @Test func `invalid bounds are reported by name`() {
         var bounds = ModelChecker.Bounds()
         #expect(bounds.problem == nil)
         bounds.nodes = 6

@@ -68,7 +68,7 @@ import WAL
     }
 
     @Test(arguments: [(Profile.lite, UInt64(1)), (.lite, 2), (.std, 3), (.std, 4), (.std, 5), (.std, 6)])
-    func `the product starts from what simulated nodes leave on their disks, with the same state`(
+    func `a real node recovers the same state from a simulated node's disk`(
         profile: Profile, seed: UInt64
     ) throws {
         let simulation = Simulation(plan: Plan(seed: seed, profile: profile))

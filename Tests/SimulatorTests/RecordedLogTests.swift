@@ -16,7 +16,7 @@ struct RecordedLogTests {
         path: "RecordedLog.txt")
     private static let rewrites = ProcessInfo.processInfo.environment["PARLEY_REWRITE"] == "1"
 
-    @Test func `a log means what it always meant`() throws {
+    @Test func `a recorded log still decodes and applies with the same results`() throws {
         if Self.rewrites { try write() }
         let lines = try String(contentsOf: Self.file, encoding: .utf8).split(separator: "\n")
         var keyspace = Keyspace()

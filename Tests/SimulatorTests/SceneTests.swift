@@ -8,7 +8,7 @@ import Testing
 
 /// Properties of randomly generated plans.
 @Suite struct SceneTests {
-    @Test func `every kind of fault is drawn, and scenes are common`() {
+    @Test func `plans include every kind of fault, and often include scenes`() {
         var kinds: Set<String> = []
         var withScenes = 0
         for seed in UInt64(1)...150 {
@@ -31,7 +31,7 @@ import Testing
         #expect(kinds == expected)
     }
 
-    @Test func `what is durable goes bad on less than half of the nodes`() {
+    @Test func `durable data is damaged on fewer than half of the nodes`() {
         for seed in UInt64(1)...150 {
             let plan = Plan(seed: seed, profile: .std)
             #expect(plan.damageableNodes.count < (plan.nodeCount + 1) / 2, "seed \(seed)")
@@ -49,7 +49,7 @@ import Testing
         }
     }
 
-    @Test func `a leader and one follower cut off have each other`() {
+    @Test func `an isolated pair of nodes can still reach each other`() {
         var plan = Plan(seed: 1, profile: .lite, nodes: 5)
         plan.faults = [
             PlannedFault(
@@ -74,7 +74,7 @@ import Testing
         #expect(look.cuts == [[2, 3], [2, 3], [0, 1, 4], [0, 1, 4], [2, 3]])
     }
 
-    @Test func `a rush makes clients ask more often, and only while it lasts`() {
+    @Test func `a load spike raises the client request rate only while it lasts`() {
         func operations(_ faults: [FaultAction]) -> Int {
             var plan = Plan(seed: 5, profile: .lite)
             plan.faults = faults.enumerated().map { number, action in
@@ -101,7 +101,7 @@ import Testing
     }
 
     @Test(arguments: [FaultAction.loseDisk(.node(1)), .restoreOldDisk(.node(1))])
-    func `a node whose disk has less than it had comes back and has its vote again`(_ action: FaultAction) {
+    func `a node whose disk lost data rejoins and regains its vote`(_ action: FaultAction) {
         var rejoined = 0
         for seed in UInt64(6)...9 {
             let (outcome, simulation) = Self.forget(action, seed: seed)

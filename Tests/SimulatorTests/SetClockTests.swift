@@ -25,8 +25,8 @@ struct SetClockTests {
         return Simulation(plan: plan, observers: [InvariantChecker(seed: seed)]).run().violation
     }
 
-    @Test(arguments: UInt64(1)...4) func `the log's time comes right, and no promise is broken`(seed: UInt64)
-    {
+    @Test(arguments: UInt64(1)...4)
+    func `the log's time recovers from a wall-clock jump without violating an invariant`(seed: UInt64) {
         #expect(run(seed, turnsBack: true) == nil)
         // With members on the first release, the log's time must wait for true time to catch up.
         #expect(run(seed, turnsBack: false)?.invariant == "I58")

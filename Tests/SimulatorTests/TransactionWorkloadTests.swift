@@ -24,7 +24,7 @@ import Testing
         }
     }
 
-    @Test func `clients draw transactions of all kinds, and few that overlap`() {
+    @Test func `clients generate transactions of all kinds, few of them with overlapping steps`() {
         let all = Self.drawn(2_000)
         #expect(all.allSatisfy { $0.isEncodable })
         let overlapping = all.count { $0.overlap != nil }
@@ -42,7 +42,7 @@ import Testing
         #expect(conditions.contains { if case .revision(_, .equal, 4) = $0 { true } else { false } })
     }
 
-    @Test func `what the store does with them is what the judges of histories expect`() {
+    @Test func `the store's transaction results satisfy the linearizability checkers`() {
         // Requests run sequentially on one store, so each has only one valid response.
         var keyspace = Keyspace()
         var operations: [HistoryOperation] = []

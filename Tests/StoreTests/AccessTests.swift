@@ -60,14 +60,16 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         ("kv:app/*", "kv:app/*"), ("kv:app/db", "kv:app/db"), ("kv", "kv"), ("kv:*", "kv"), ("*", "*"),
         ("locks:deploy", "locks:deploy"), ("kv:a:b*", "kv:a:b*"), ("cluster", "cluster"),
     ])
-    func `are written as they were read`(_ text: String, _ shown: String) {
+    func `a grant's resource is formatted as it was parsed`(_ text: String, _ shown: String) {
         #expect(Grant([.read], to: text)?.resource == shown)
     }
 
     @Test(arguments: ["", "keys", "kv:", "jobs:j-1", "cluster:x*", "KV", "kv app"])
-    func `are refused to what is none`(_ text: String) { #expect(Grant([.read], to: text) == nil) }
+    func `a grant on a malformed resource is rejected`(_ text: String) {
+        #expect(Grant([.read], to: text) == nil)
+    }
 
-    @Test func `deny more than others allow, also what would show the same`() {
+    @Test func `a deny grant overrides allow grants, and denying read also denies watch`() {
         var store = GuardedStore()
         store.add(
             "zoe",
@@ -90,7 +92,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(zoe.readableRanges(.read, .queues).isEmpty)
     }
 
-    @Test func `of several roles add up, and those of a token are no more than its user's`() {
+    @Test func `permissions of several roles add up, and a token never exceeds its user's`() {
         var store = GuardedStore()
         store.add("a", [grant(.read, to: "kv:a*")])
         store.add("b", [grant(.read, to: "kv:b*")])
@@ -111,7 +113,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
     }
 }
 
-@Suite struct `Writes are judged where they are applied` {
+@Suite struct `writes are authorized at apply time` {
     /// Each standalone operation, with the grants that it requires.
     static let operations: [(Store.Operation, [Grant])] = {
         let lock = LockID(.lock, "l")
@@ -228,7 +230,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         return store
     }
 
-    @Test func `each by itself, without identity, without rights, with all but one, and with all`() {
+    @Test func `each standalone operation requires a known principal and all of its grants`() {
         for (operation, grants) in Self.operations {
             var store = Self.store()
             #expect(store.apply(operation).denial == .unknownPrincipal, "\(operation)")
@@ -282,7 +284,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         ]
     }()
 
-    @Test func `each inside a transaction, nested, and in a branch that is not taken`() {
+    @Test func `each transaction step is authorized, also when nested or in an untaken branch`() {
         for (transaction, grants) in Self.steps {
             let nested = Transaction(then: [.transaction(transaction)])
             let other = Transaction(then: [], otherwise: [.transaction(transaction)])
@@ -304,7 +306,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         }
     }
 
-    @Test func `by the rights of that moment, and what was refused is done once it is allowed`() {
+    @Test func `current permissions apply, and a denied write can be retried once it is allowed`() {
         var store = GuardedStore()
         let put = Store.Operation.put(key: bytes("k"), value: [1], guard: nil, returnPrevious: false)
         store.add("zoe", [])
@@ -321,7 +323,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(store.apply(.coordinate(.agree(.newest))).denial == nil)
     }
 
-    @Test func `only about users while rights don't count`() {
+    @Test func `with auth disabled, only user and role management requires a principal`() {
         var store = GuardedStore(isEnabled: false)
         #expect(store.apply(.increment(key: bytes("n"), by: 1)).denial == nil)
         #expect(store.apply(.act(PutRole { $0.role = "r" })).denial == .unknownPrincipal)
@@ -331,7 +333,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
 }
 
 @Suite struct `Users` {
-    @Test func `have limits as long as they are there`() throws {
+    @Test func `rate limits require an existing user and are deleted with that user`() throws {
         var store = GuardedStore()
         func put(_ user: String, _ requests: Int?) -> AccessRejection? {
             let limits = RateLimits { ($0.user, $0.requests, $0.watches) = (user, requests, 0) }
@@ -350,7 +352,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(store.keyspace.rateLimits(after: nil, limit: 9).isEmpty)
     }
 
-    @Test func `always have an administrator who can come in`() {
+    @Test func `the last administrator cannot be deleted, demoted or left without credentials`() {
         var store = GuardedStore()
         #expect(store.apply(.act(DeleteUser { $0.user = "root" }), by: "root").denial == .lastAdministrator)
         #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root").denial == .lastAdministrator)
@@ -363,7 +365,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(store.keyspace.access.tokens.isEmpty)
     }
 
-    @Test func `keep their roles`() {
+    @Test func `in-use and built-in roles cannot be deleted, and unknown roles cannot be assigned`() {
         var store = GuardedStore()
         store.add("zoe", [])
         #expect(
@@ -374,7 +376,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(store.apply(.act(absent), by: "root").denial == .roleNotFound("none"))
     }
 
-    @Test func `choose their own passwords by showing them, and nothing else`() {
+    @Test func `users can change their own password, but not with a token, and not their roles`() {
         var store = GuardedStore()
         store.add("zoe", [])
         let password = PutUser { ($0.user, $0.password) = ("zoe", Redacted([2])) }
@@ -393,7 +395,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(store.keyspace.access.tokens["t1"] == nil)
     }
 
-    @Test func `are in checkpoints, and in no description with their secrets`() throws {
+    @Test func `users, roles and tokens survive a checkpoint, and descriptions redact secrets`() throws {
         var store = GuardedStore()
         store.add("zoe", [grant(.read, to: "kv:a*"), grant(.write, to: "kv:b", deny: true)])
         let restored = try store.keyspace.restored()
@@ -407,8 +409,8 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
     }
 }
 
-@Suite struct `Reading on somebody's behalf` {
-    @Test func `shows no other keys, whatever looks`() throws {
+@Suite struct `reads restricted to a principal` {
+    @Test func `no read operation reveals keys that the principal may not read`() throws {
         var store = GuardedStore()
         for key in ["a", "b/1", "b/2", "b/x/1", "b/x/2", "c"] {
             _ = store.apply(
@@ -437,7 +439,7 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(changed == [bytes("b/1"), bytes("b/x/1"), bytes("b/x/2")])
     }
 
-    @Test func `more users than are remembered write in turns, each by his own rights`() {
+    @Test func `each user gets its own permissions when there are more users than the cache holds`() {
         var store = GuardedStore()
         for number in 0..<300 { store.add("u\(number)", [grant(.read, .write, to: "kv:\(number)")]) }
         func isDenied(_ user: Int, _ key: Int) -> Bool {
@@ -448,7 +450,9 @@ private func grant(_ rights: Permission..., to resource: String, deny: Bool = fa
         #expect(isDenied(299, 299))
     }
 
-    @Test(arguments: [0, 9]) func `shows no other keys of the past either`(deletionsAtOnce: Int) throws {
+    @Test(arguments: [0, 9]) func `reads at past revisions also hide keys that the principal may not read`(
+        deletionsAtOnce: Int
+    ) throws {
         var limits = Limits()
         limits.deletionBatchSize = deletionsAtOnce
         var store = GuardedStore(limits: limits)

@@ -69,7 +69,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
 /// Logs and checkpoints hold these bytes, so a difference here breaks upgrades. Never update the expected
 /// text to make a test pass.
 @Suite struct ActionEncodingTests {
-    @Test func `lease actions keep their bytes`() {
+    @Test func `the encoding of lease actions is stable`() {
         var log = Transcript()
         let terms = LeaseSettings(
             id: "L", timeToLive: 5_000, end: .release, lockDelay: 7, name: "n", meta: "m")
@@ -83,7 +83,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         log.expect(GoldenTranscripts.leases)
     }
 
-    @Test func `lock actions keep their bytes`() {
+    @Test func `the encoding of lock actions is stable`() {
         var log = Transcript()
         let (lock, election) = (LockID(.lock, "k"), LockID(.election, "e"))
         func acquire(_ name: String, _ request: LockRequest) -> UInt64 {
@@ -105,7 +105,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         log.expect(GoldenTranscripts.locks)
     }
 
-    @Test func `task actions keep their bytes`() throws {
+    @Test func `the encoding of task actions is stable`() throws {
         var log = Transcript()
         var task = NewTask(kind: "a", payload: [1, 2])
         (task.labels, task.priority, task.dedupe) = (["x"], 2, "d")
@@ -142,7 +142,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         log.expect(GoldenTranscripts.tasks)
     }
 
-    @Test func `job actions keep their bytes`() {
+    @Test func `the encoding of job actions is stable`() {
         var log = Transcript()
         let begun = log.record("begin", .act(BeginJob(NewJob(.list([[1], [2], [3]])))))
         guard case .coordinated(.job(.started(let id, _))) = begun else {
@@ -164,7 +164,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         log.expect(GoldenTranscripts.jobs)
     }
 
-    @Test func `participant actions keep their bytes`() {
+    @Test func `the encoding of participant actions is stable`() {
         var log = Transcript()
         var message = OutgoingMessage(
             to: [.init(inbox: "p", isNode: false), .init(inbox: "q", isNode: false)], sender: "s",
@@ -180,7 +180,7 @@ private func decoded(_ bytes: [UInt8]) -> CoordinationCommand? {
         log.expect(GoldenTranscripts.participants)
     }
 
-    @Test func `a field is decoded up to its limit and no further`() {
+    @Test func `a field at its limit decodes, and one over its limit is rejected`() {
         func check(_ limit: Int, line: Int = #line, _ make: (Int) -> Operation) {
             for value in [limit, limit + 1] {
                 guard case .coordinate(let command) = make(value) else { preconditionFailure() }

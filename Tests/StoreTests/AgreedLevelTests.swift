@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct AgreedLevelTests {
-    @Test func `a level rises, never falls, and outlasts a checkpoint`() throws {
+    @Test func `the agreed format level rises, never falls, and survives a checkpoint`() throws {
         var keyspace = Keyspace()
         #expect(keyspace.agreedLevel == .first)
         let (revision, digest) = (keyspace.revision, keyspace.digest)
@@ -18,7 +18,7 @@ import Testing
         #expect(try keyspace.restored().agreedLevel == FormatLevel(2))
     }
 
-    @Test func `level zero is no level`() {
+    @Test func `format level zero is rejected as malformed`() {
         var keyspace = Keyspace()
         #expect(keyspace.apply(.coordinate(.agree(FormatLevel(0)))) == .rejected(.malformedCommand))
         #expect(keyspace.agreedLevel == .first)

@@ -8,7 +8,7 @@ import Testing
         Announcement(sender: "n1", channel: "news", body: Array(text.utf8))
     }
 
-    @Test func `what is said to all is told once, in the order of the log, and changes nothing`() {
+    @Test func `announcements are delivered once, in log order, without changing the revision`() {
         var store = TimedStore()
         store.apply(.put(key: [1], value: [2], guard: nil, returnPrevious: false))
         let revision = store.keyspace.revision
@@ -21,7 +21,7 @@ import Testing
         #expect(store.keyspace.revision == revision)
     }
 
-    @Test func `a repeat under its key says nothing`() {
+    @Test func `an announcement retried with the same idempotency key is not delivered again`() {
         var store = TimedStore()
         func say(_ request: UInt64) -> Outcome {
             let id = RequestID(high: 1, low: request)
@@ -41,7 +41,7 @@ import Testing
         #expect(told == 1)
     }
 
-    @Test func `what is too long is no command`() {
+    @Test func `an announcement with an overlong sender or channel is malformed`() {
         for said in [
             Announcement(sender: String(repeating: "s", count: 257), channel: "c", body: []),
             Announcement(sender: "s", channel: String(repeating: "c", count: 257), body: []),

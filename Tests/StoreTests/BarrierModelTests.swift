@@ -239,7 +239,9 @@ private struct BarrierTrial {
 }
 
 @Suite struct BarrierModelTests {
-    @Test(arguments: 1...5) func `a barrier agrees with sets of names`(seed: UInt64) throws {
+    @Test(arguments: 1...5) func `a barrier matches a set-based model under random operations`(seed: UInt64)
+        throws
+    {
         var trial = BarrierTrial(seed: seed)
         for step in 0..<2000 {
             trial.step()

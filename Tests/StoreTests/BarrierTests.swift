@@ -21,7 +21,7 @@ import Testing
         return store
     }
 
-    @Test func `all are released when the last one arrives, in the order of arrival`() {
+    @Test func `all waiters are released, indexed in arrival order, when the last party arrives`() {
         var store = store(3)
         let (first, second) = (store.nextRequest(), store.nextRequest())
         let wait = Arrival(member: "w1", wait: 1000)
@@ -44,7 +44,7 @@ import Testing
                 == .barrier(.arrived(generation: 2, arrived: 1, parties: 3)))
     }
 
-    @Test func `an arrival stays when its wait is over, is counted once, and hears of the release later`() {
+    @Test func `an arrival outlasts its wait, counts once, and can learn of the release later`() {
         var store = store(2)
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: request)
@@ -68,7 +68,7 @@ import Testing
         }
     }
 
-    @Test func `who comes again instead of waiting takes its own place`() {
+    @Test func `a repeated arrival replaces the member's earlier wait`() {
         var store = store(2)
         let (first, second) = (store.nextRequest(), store.nextRequest())
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 500)), id: first)
@@ -82,7 +82,7 @@ import Testing
         #expect(store.settled[second] == .barrier(.released(generation: 1, index: 1, parties: 2)))
     }
 
-    @Test func `the end of a lease breaks it for all who wait, until it is reset`() {
+    @Test func `a member's lease expiry breaks the barrier for all waiters until it is reset`() {
         var store = store(3)
         store.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         let request = store.nextRequest()
@@ -107,7 +107,7 @@ import Testing
                 == .rejected(.coordination(.leaseNotFound("l"))))
     }
 
-    @Test func `the end of a lease after the release breaks nothing and counts as leaving`() {
+    @Test func `a lease expiry after the release counts as leaving and does not break the barrier`() {
         var store = store(2)
         store.apply(.act(GrantLease(LeaseSettings(id: "l", timeToLive: 1000))))
         store.barrier(.arrive("b", Arrival(member: "w1", lease: "l")))
@@ -121,7 +121,7 @@ import Testing
         #expect(store.keyspace.barrier("b")?.broken == nil && store.deadlines.isEmpty)
     }
 
-    @Test func `resetting, deleting and the end of its time tell those who wait`() {
+    @Test func `waiters are notified when a barrier is reset, deleted or expires`() {
         for (command, cause) in [
             (BarrierCommand.reset("b"), BarrierBreak.Cause.reset), (.delete("b"), .deleted),
         ] {
@@ -144,7 +144,7 @@ import Testing
         #expect(store.deadlines.isEmpty)
     }
 
-    @Test func `a double barrier holds those who leave until all have left`() {
+    @Test func `a double barrier blocks leaving members until all have left`() {
         var store = store(2)
         for member in ["w1", "w2"] { store.barrier(.arrive("b", Arrival(member: member))) }
         let (first, second) = (store.nextRequest(), store.nextRequest())
@@ -161,7 +161,7 @@ import Testing
         #expect(store.deadlines.isEmpty)
     }
 
-    @Test func `who arrives again has left, and the next release ends the waits of the one before`() {
+    @Test func `arriving again counts as leaving, and the next release ends older waits to leave`() {
         var store = store(2)
         for member in ["w1", "w2"] { store.barrier(.arrive("b", Arrival(member: member))) }
         let request = store.nextRequest()
@@ -176,7 +176,7 @@ import Testing
         #expect(store.keyspace.members(of: store.keyspace.barrier("b")!, generation: 2).isEmpty)
     }
 
-    @Test func `leaving before the release takes the arrival back, and so does a client that is gone`() {
+    @Test func `leaving before the release or abandoning the request withdraws the arrival`() {
         var store = store(2)
         let request = store.nextRequest()
         store.barrier(.arrive("b", Arrival(member: "w1", wait: 1000)), id: request)
@@ -192,7 +192,7 @@ import Testing
         #expect(store.keyspace.coordination.count == 1)
     }
 
-    @Test func `one that opens once stays open`() {
+    @Test func `a one-shot barrier stays open until it is reset`() {
         var store = store(2, isOnce: true)
         store.barrier(.arrive("b", Arrival(member: "w1")))
         store.barrier(.arrive("b", Arrival(member: "w2")))
@@ -209,7 +209,7 @@ import Testing
                 == .barrier(.arrived(generation: 2, arrived: 1, parties: 2)))
     }
 
-    @Test func `parties make the barrier in passing, and are not changed under those who have arrived`() {
+    @Test func `arriving with a party count creates the barrier, and arrivals fix that count`() {
         var store = TimedStore()
         #expect(rejection(store.barrier(.arrive("b", Arrival(member: "w1")))) == .notFound("b"))
         for command in [BarrierCommand.leave("b", member: "w", wait: 0), .reset("b"), .delete("b")] {

@@ -69,7 +69,7 @@ extension TimedStore {
         #expect(usage[.evictedKeys] == 0 && usage[.idempotencyRecords] == 0)
     }
 
-    @Test func `a cancelled request stays cancelled when its mark is evicted`() throws {
+    @Test func `a cancelled request stays cancelled after its cancellation record is evicted`() throws {
         var store = TimedStore()
         store.set(small)
         let id = RequestID(high: 9 << 16, low: 9)
@@ -81,7 +81,7 @@ extension TimedStore {
         #expect(store.apply(increment, id: id) == .rejected(.cancelled))
     }
 
-    @Test func `large records displace each other, not the small ones`() {
+    @Test func `large idempotency records evict each other, not small records`() {
         var store = TimedStore()
         store.set(small)
         let first = store.apply(increment, key: "small")
@@ -98,7 +98,7 @@ extension TimedStore {
         #expect(again == first)
     }
 
-    @Test func `the record of a request that waits is not evicted`() {
+    @Test func `the idempotency record of a waiting request is not evicted`() {
         var store = TimedStore()
         store.set(small)
         store.apply(OutcomeTests.acquire("a"), key: "holder")
@@ -127,7 +127,7 @@ extension TimedStore {
         #expect(jobs.map { store.keyspace.job($0) != nil } == [false, false, true])
     }
 
-    @Test func `a first budget shrinks what was stored without one`() {
+    @Test func `setting the first cache budget evicts data stored before it`() {
         var store = TimedStore()
         for _ in 0..<700 { _ = store.finishTask(result: 10) }
         store.flood(3_000)
@@ -141,7 +141,7 @@ extension TimedStore {
         #expect(store.state(ofKey: "flood-0") == .expired)
     }
 
-    @Test func `a replica that loads checkpoints evicts exactly what one evicts that does not`() throws {
+    @Test func `a replica that restarts from checkpoints evicts the same data as one that does not`() throws {
         var (steady, restarting) = (TimedStore(), TimedStore())
         func run(_ step: Int, on store: inout TimedStore) {
             if step % 100 == 20 { store.set(small) }
@@ -160,7 +160,7 @@ extension TimedStore {
         #expect(steady.keyspace.memoryUsage == restarting.keyspace.memoryUsage)
     }
 
-    @Test func `a frozen budget keeps what the caches hold, and lets them grow little`() {
+    @Test func `a frozen budget caps caches at their usage, within a floor and the normal budget`() {
         var usage = MemoryUsage()
         (usage[.idempotencyRecords], usage[.finishedTasks]) = (100 << 20, 10 << 20)
         let frozen = CacheBudget(memoryLimit: 256 << 20).frozen(at: usage)
@@ -180,7 +180,7 @@ extension TimedStore {
         #expect(store.keyspace.taskCounts.unfinished == 1)
     }
 
-    @Test func `a deleted queue takes its messages and dedupe ids out of the count`() {
+    @Test func `deleting a queue removes its messages and dedupe ids from the memory usage`() {
         var store = TimedStore()
         for number in 0..<20 {
             var message = NewMessage(body: [UInt8](repeating: 1, count: 1_000), priority: 0)
@@ -193,7 +193,7 @@ extension TimedStore {
         #expect(store.keyspace.memoryUsage[.queues] == 0 && store.keyspace.memoryUsage[.coordination] == 0)
     }
 
-    @Test func `payloads count at admission, and results need the reserve until there is a budget`() {
+    @Test func `payloads count at admission, and results use the reserve until a budget is set`() {
         let bytes = [UInt8](repeating: 1, count: 9_000)
         #expect(Operation.act(AddTask(NewTask(kind: "k", payload: bytes))).storedBytes > 9_000)
         var store = TimedStore()

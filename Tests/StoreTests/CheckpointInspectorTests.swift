@@ -17,7 +17,8 @@ import Testing
         return inspector.count
     }
 
-    @Test(arguments: [1, 2, 7, 64, 1000, .max]) func `a sound file passes in chunks of any size`(
+    @Test(arguments: [1, 2, 7, 64, 1000, .max])
+    func `a valid checkpoint passes inspection in chunks of any size`(
         _ size: Int
     ) throws {
         for keyspace in [CheckpointTests.sample(), Keyspace()] {
@@ -37,7 +38,7 @@ import Testing
         }
     }
 
-    @Test func `every truncation and every addition is detected`() {
+    @Test func `every truncation and any trailing bytes are detected`() {
         let bytes = CheckpointTests.sample().checkpoint()
         for end in bytes.indices {
             #expect(throws: CheckpointError.truncated, "cut at \(end)") {
@@ -49,7 +50,7 @@ import Testing
         }
     }
 
-    @Test func `the error says where the damage is`() throws {
+    @Test func `a corruption error reports the offset of the damaged block`() throws {
         var writer = CheckpointWriter(CheckpointTests.sample(), cluster: ClusterID(1))
         var blocks: [[UInt8]] = []
         while let block = writer.next() { blocks.append(block) }

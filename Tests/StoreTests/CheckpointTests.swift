@@ -30,7 +30,7 @@ import Testing
         return keyspace
     }
 
-    @Test func `a half freed revision is part of the state`() throws {
+    @Test func `a partly freed revision survives a checkpoint`() throws {
         let keyspace = Self.sample()
         #expect(keyspace.compactRevision == Revision(3))
         #expect(keyspace.events.first?.revision == Revision(3))
@@ -45,7 +45,7 @@ import Testing
         #expect(restored.appliedIndex == keyspace.appliedIndex && restored.lastTime == keyspace.lastTime)
     }
 
-    @Test func `a new history holds the present and nothing of the past`() throws {
+    @Test func `beginning a new history keeps current values and discards past revisions`() throws {
         var keyspace = Self.sample()
         let (old, values) = (keyspace.revision, keyspace.text())
         keyspace.beginNewHistory(maxLevel: .members)
@@ -62,7 +62,7 @@ import Testing
         #expect(restored.digest == keyspace.digest && restored.text() == keyspace.text())
     }
 
-    @Test func `keys return to what they were at a time, as far as history goes`() throws {
+    @Test func `keys can be rolled back to a point in time within the retained history`() throws {
         var keyspace = Keyspace()
         keyspace.grant("stays")
         keyspace.grant("ends")
@@ -94,12 +94,14 @@ import Testing
         #expect(!hasReturned && keyspace.digest == present)
     }
 
-    @Test(arguments: [1, 2, 7, 64, 1000, .max]) func `chunks may have any size`(_ size: Int) throws {
+    @Test(arguments: [1, 2, 7, 64, 1000, .max]) func `a checkpoint can be restored from chunks of any size`(
+        _ size: Int
+    ) throws {
         let keyspace = Self.sample()
         #expect(try keyspace.restored(inChunksOf: size).digest == keyspace.digest)
     }
 
-    @Test func `an empty store has a checkpoint`() throws {
+    @Test func `an empty store round-trips through a checkpoint`() throws {
         let keyspace = Keyspace()
         let restored = try keyspace.restored()
         #expect(restored.digest == keyspace.digest)
@@ -119,7 +121,7 @@ import Testing
         }
     }
 
-    @Test func `every truncation and every addition is detected`() {
+    @Test func `every truncation and any trailing bytes are detected`() {
         let bytes = Self.sample().checkpoint()
         for end in bytes.indices {
             #expect(throws: CheckpointError.truncated, "cut at \(end)") {
@@ -131,7 +133,7 @@ import Testing
         }
     }
 
-    @Test func `blocks that are left out, repeated or exchanged are detected`() {
+    @Test func `missing, duplicated or swapped blocks are detected`() {
         var writer = CheckpointWriter(Self.sample(), cluster: ClusterID(1))
         var blocks: [[UInt8]] = []
         while let block = writer.next() { blocks.append(block) }
@@ -151,7 +153,7 @@ import Testing
         #expect(throws: CheckpointError.notACheckpoint) { try Keyspace.restored(Array("PARTLY".utf8)) }
     }
 
-    @Test func `the header can be read first`() throws {
+    @Test func `the header is available after the first chunk`() throws {
         let keyspace = Self.sample()
         var writer = CheckpointWriter(
             keyspace, cluster: ClusterID(5), group: GroupID(6), configuration: [1, 2, 3])
@@ -165,7 +167,7 @@ import Testing
         #expect(reader.header == expected)
     }
 
-    @Test func `a store of many blocks comes back, written while it changes`() throws {
+    @Test func `a multi-block checkpoint is unaffected by writes made while it is written`() throws {
         var keyspace = Keyspace()
         for number in 0..<3000 {
             keyspace.put("key\(number * 7919 % 3000)", String(repeating: "v", count: number % 700))
@@ -185,7 +187,7 @@ import Testing
         #expect(try reader.finish().digest == digest)
     }
 
-    @Test func `the first bytes stay as they are`() {
+    @Test func `the encoding of the checkpoint header is stable`() {
         let bytes = Keyspace().checkpoint(configuration: [9])
         #expect(Array(bytes[..<8]) == Array("PARLEYCK".utf8))
         #expect(Array(bytes[12..<16]) == [1, 0, 0, 0])

@@ -45,7 +45,9 @@ import Testing
             time: WallTime(milliseconds: 1_763_808_753_120), operation: operation, principal: "zoë")
     }
 
-    @Test(arguments: operations + leases) func `commands come back`(_ operation: Store.Operation) throws {
+    @Test(arguments: operations + leases) func `commands round-trip through their encoding`(
+        _ operation: Store.Operation
+    ) throws {
         let command = Self.command(operation)
         let bytes = command.encode()
         #expect(try Command(decoding: bytes) == command)
@@ -53,7 +55,9 @@ import Testing
     }
 
     @Test(arguments: operations + leases)
-    func `a command that is cut or goes on is refused and changes nothing`(_ operation: Store.Operation) {
+    func `a command that is truncated or has trailing bytes is rejected and changes nothing`(
+        _ operation: Store.Operation
+    ) {
         let bytes = Self.command(operation).encode()
         for end in 0..<bytes.count {
             #expect(throws: CommandError.malformed) { try Command(decoding: Array(bytes[..<end])) }
@@ -72,7 +76,7 @@ import Testing
         #expect(keyspace.digest == before)
     }
 
-    @Test(arguments: operations + leases) func `no byte changed in a command stops the process`(
+    @Test(arguments: operations + leases) func `no corrupted byte in a command crashes the store`(
         _ operation: Store.Operation
     ) throws {
         let bytes = Self.command(operation).encode()
@@ -93,7 +97,7 @@ import Testing
         }
     }
 
-    @Test func `versions and operations of the future are named`() {
+    @Test func `unknown command versions and operations get specific errors`() {
         var bytes = Self.command(Self.operations[0]).encode()
         bytes[0] = 9
         #expect(throws: CommandError.unknownVersion(9)) { try Command(decoding: bytes) }
@@ -102,7 +106,7 @@ import Testing
         #expect(throws: CommandError.unknownOperation(77)) { try Command(decoding: bytes) }
     }
 
-    @Test func `the bytes of a command stay as they are`() {
+    @Test func `the encoding of a command is stable`() {
         let command = Command(
             requestID: RequestID(high: 1, low: 2), time: WallTime(milliseconds: 3),
             operation: .put(
@@ -114,7 +118,7 @@ import Testing
         #expect(command.encode() == expected)
     }
 
-    @Test func `the leader's time can be put into an encoded command`() throws {
+    @Test func `the leader's time can be set in an already encoded command`() throws {
         var command = Self.command(Self.operations[0])
         var bytes = command.encode()
         command.time = WallTime(milliseconds: 42)
@@ -125,7 +129,7 @@ import Testing
         #expect(short == [1, 2])
     }
 
-    @Test func `keys that are empty or too long are refused`() {
+    @Test func `empty and overlong keys are rejected`() {
         var keyspace = Keyspace()
         let longest = [UInt8](repeating: 7, count: Limits.keyBytes)
         let outcomes = [[], longest, longest + [7]].map { key in

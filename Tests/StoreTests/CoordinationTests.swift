@@ -19,7 +19,7 @@ import Testing
             RowKey(.leasedHold, "a", RowKey(.timer, 7).bytes).bytes == [4, 97, 0, 1, 0, 0, 0, 0, 0, 0, 0, 7])
     }
 
-    @Test func `rows are made, replaced, removed and counted with their bytes`() {
+    @Test func `rows can be set, replaced and removed, and row and byte counts stay correct`() {
         var rows = Coordination(leafCapacity: 3, innerCapacity: 4)
         for number in 0..<100 { rows.set(RowKey(.request, UInt64(number)), bytes: [1, 2, 3]) }
         for number in 0..<100 { rows.set(RowKey(.lease, "l\(number)"), bytes: []) }
@@ -56,7 +56,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `numbers are never given twice`() {
+    @Test func `sequence numbers are never reused`() {
         var rows = Coordination()
         let first = rows.nextNumber()
         let timer = rows.arm(.lease("a"), milliseconds: 5)
@@ -75,7 +75,7 @@ import Testing
         return (keyspace, timer)
     }
 
-    @Test func `what is armed and disarmed is told once`() {
+    @Test func `arming and disarming a timer each emit one notification`() {
         var keyspace = Keyspace()
         let lease = keyspace.grant("a", ttl: 5_000)
         #expect(
@@ -95,7 +95,7 @@ import Testing
         #expect(keyspace.coordination.timerCount == 0)
     }
 
-    @Test func `a firing ends what it names and counts it`() {
+    @Test func `firing a timer expires its lease, and only live timers are counted`() {
         var (keyspace, timer) = sample()
         #expect(keyspace.fire([timer, timer, 99]) == .coordinated(.timers(1)))
         #expect(keyspace.lease("a") == nil)
@@ -107,7 +107,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a firing that stands in an entry of another term does nothing`() {
+    @Test func `a timer command from a different term has no effect`() {
         var (keyspace, timer) = sample()
         for term in [Term(0), Term(2)] {
             #expect(keyspace.fire([timer], term: term) == .coordinated(.timers(0)))
@@ -120,7 +120,7 @@ import Testing
         #expect(remaining(keyspace) == [10_000])
     }
 
-    @Test func `a firing hits nothing after a renewal`() {
+    @Test func `firing a lease's old timer after a renewal has no effect`() {
         var (keyspace, timer) = sample()
         keyspace.lease(RenewLease(id: "a", timeToLive: nil))
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
@@ -128,7 +128,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `what is left of a timer never grows, and is never less than nothing`() {
+    @Test func `a timer's recorded remaining time never grows and is never negative`() {
         var (keyspace, timer) = sample()
         for (told, expected) in [(20_000, 10_000), (4_000, 4_000), (5_000, 4_000), (-3, 0), (1, 0)]
             as [(Int64, Int64)]
@@ -150,7 +150,7 @@ import Testing
         return all
     }
 
-    @Test func `the time of commands decides nothing`() {
+    @Test func `command timestamps do not expire a lease`() {
         var (keyspace, timer) = sample()
         keyspace.put("k", "v", time: 1_000_000_000)
         keyspace.lease(RenewLease(id: "a", timeToLive: nil), time: 2_000_000_000)
@@ -158,14 +158,14 @@ import Testing
         #expect(keyspace.fire([timer]) == .coordinated(.timers(0)))
     }
 
-    @Test func `a command names no more than the most timers`() {
+    @Test func `a command with more than maxTimers timers is malformed`() {
         let maximum = (0..<UInt64(TimerCommand.maxTimers)).map { $0 }
         var keyspace = Keyspace()
         #expect(keyspace.fire(maximum) == .coordinated(.timers(0)))
         #expect(keyspace.fire(maximum + [1]) == .rejected(.malformedCommand))
     }
 
-    @Test func `commands of timers and leases that no client can mean are malformed`() {
+    @Test func `lease commands with an invalid TTL, lock delay or id are malformed`() {
         var keyspace = Keyspace()
         let wrong: [any LeaseAction] = [
             GrantLease(LeaseSettings(timeToLive: 0)), GrantLease(LeaseSettings(timeToLive: -1)),

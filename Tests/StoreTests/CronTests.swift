@@ -62,7 +62,9 @@ func wallTime(_ text: String) -> WallTime {
         ("@Yearly", "2027-01-01 00:00", "2028-01-01 00:00"),
         ("  0\t0 1 jan *  ", "1970-01-01 00:00", "1971-01-01 00:00"),
     ])
-    func `the next time`(text: String, after: String, next: String) throws {
+    func `next returns the first matching time after a given time`(text: String, after: String, next: String)
+        throws
+    {
         let found = try Cron(text).next(after: wallTime(after))
         #expect(found?.rfc3339 == wallTime(next).rfc3339)
         #expect(wallTime(next).rfc3339.hasPrefix(next.prefix(10)))
@@ -78,7 +80,9 @@ func wallTime(_ text: String) -> WallTime {
         ("*/x * * * *", .minute, "*/x"), ("*-5 * * * *", .minute, "*"), ("٣ * * * *", .minute, "٣"),
         ("99999999999999999999 * * * *", .minute, "999"), ("* mon * * *", .hour, "mon"),
     ])
-    func `what makes no sense is refused with the field`(text: String, field: Cron.Field, part: String) {
+    func `an invalid cron field is rejected with an error that names the field`(
+        text: String, field: Cron.Field, part: String
+    ) {
         let mistake = #expect(throws: Cron.CronParseError.self) { try Cron(text) }
         guard case .field(field, let reason) = mistake else {
             Issue.record("\(text): \(String(describing: mistake))")
@@ -87,7 +91,7 @@ func wallTime(_ text: String) -> WallTime {
         #expect(reason.contains(part))
     }
 
-    @Test func `other mistakes`() {
+    @Test func `impossible dates, wrong field counts and unknown shorthands are rejected`() {
         for text in ["30 2 30 2 *", "0 0 31 4,6,9,11 *", "0 0 30-31 feb *", "0 0 31 2 */2"] {
             #expect(throws: Cron.CronParseError.neverFires) { try Cron(text) }
         }
@@ -99,7 +103,7 @@ func wallTime(_ text: String) -> WallTime {
     }
 
     /// Compares with the dates of the `Date` header, which independent code computes.
-    @Test func `any times agree with a calendar that is searched`() throws {
+    @Test func `next matches a brute-force calendar search for random expressions`() throws {
         var random = TestRandom(seed: 5)
         let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
         let weekdays = ["Sun", "Mon", "Tue", "Wed", "Thu", "Fri", "Sat"]
@@ -127,7 +131,7 @@ func wallTime(_ text: String) -> WallTime {
         }
     }
 
-    @Test func `the calendar ends with the year 9999`() throws {
+    @Test func `next returns nil after the year 9999 and before 1970`() throws {
         let last = try #require(try Cron("59 23 31 12 *").next(after: wallTime("9999-01-01 00:00")))
         #expect(last.rfc3339 == "9999-12-31T23:59:00.000Z")
         #expect(try Cron("* * * * *").next(after: last) == nil)

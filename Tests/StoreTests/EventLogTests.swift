@@ -56,7 +56,7 @@ struct LoggedChanges {
 }
 
 @Suite struct EventLogTests {
-    @Test func `the first change after a revision is found, whatever the gaps`() {
+    @Test func `the first change after a revision is found despite gaps in the revisions`() {
         var changes = LoggedChanges()
         var random = TestRandom(seed: 3)
         var revision: UInt64 = 1
@@ -80,7 +80,7 @@ struct LoggedChanges {
         #expect(changes.log.first?.revision == nil)
     }
 
-    @Test func `the change that made a record is found among others of its revision`() {
+    @Test func `the change that created a record is found among others of the same revision`() {
         var changes = LoggedChanges()
         for revision in 2...40 {
             for key in ["a", "b", "c", "d", "e"] { changes.add(key, at: UInt64(revision)) }
@@ -109,7 +109,9 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [0, 1, 130, 700])
-    func `each change leads to the one before it, and jumps as far as it says`(forgotten removedCount: Int) {
+    func `each change links to its predecessor, and jump links skip the stated distance`(
+        forgotten removedCount: Int
+    ) {
         var changes = Self.hot(900)
         changes.forget(removedCount)
         let indices = changes.indices(of: "hot")
@@ -124,7 +126,7 @@ struct LoggedChanges {
         #expect(changes.log.jump(from: indices[0]) == nil)
     }
 
-    @Test func `thousands of versions are passed in a few dozen steps`() {
+    @Test func `jump links reach any of thousands of versions in at most 30 steps`() {
         let changes = Self.hot(4000)
         let indices = changes.indices(of: "hot")
         for target in indices {
@@ -142,7 +144,7 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [0, 5, 300])
-    func `the version in force at any revision is found`(forgotten removedCount: Int) {
+    func `the version of a key that was current at any revision is found`(forgotten removedCount: Int) {
         var changes = Self.hot(500)
         changes.forget(removedCount)
         for key in ["hot", "cold0", "cold6"] {
@@ -161,7 +163,7 @@ struct LoggedChanges {
 
     /// The counts are around the chunk size.
     @Test(arguments: [0, 1, 100, 255, 256, 257, 600])
-    func `a copy and its original go on separately`(count: Int) {
+    func `a copy of an event log and its original can be appended to independently`(count: Int) {
         var original = LoggedChanges()
         for number in 0..<count { original.add("k\(number % 5)", at: UInt64(number + 2)) }
         var fork = original
@@ -176,7 +178,7 @@ struct LoggedChanges {
     }
 
     @Test(arguments: [1, 200, 256, 300])
-    func `forgetting leaves copies what they had`(forgotten removedCount: Int) {
+    func `dropping old changes from an event log does not affect its copies`(forgotten removedCount: Int) {
         var original = LoggedChanges()
         for number in 0..<600 { original.add("k\(number % 5)", at: UInt64(number + 2)) }
         let frozen = original
@@ -197,7 +199,8 @@ struct LoggedChanges {
 
     /// A copied log copies a chunk only on its next change.
     @Test(arguments: [false, true], [false, true])
-    func `a superseded version is freed with the last log that knows it`(isCopied: Bool, isChanged: Bool) {
+    func `a superseded version is freed with the last log that references it`(isCopied: Bool, isChanged: Bool)
+    {
         var log = EventLog()
         let newest = LoggedChanges.recordOf(key: "a", revision: 9)
         weak var probe: Record?

@@ -18,7 +18,7 @@ import Testing
         .rejected(.fenceStale(Fence(lock, token: token), current: current))
     }
 
-    @Test func `hold as long as the lock is held, and tell who holds it after that`() {
+    @Test func `a fence passes while its lock is held, and a stale one reports the current token`() {
         var scene = LockFixture()
         #expect(scene.lock("a") == "has it")
         #expect(scene.lock("b", wait: 9) == "waits at 1")
@@ -41,7 +41,7 @@ import Testing
         #expect(scene.keyspace.text() == "k=3")
     }
 
-    @Test func `end with the lease under which the lock is held`() {
+    @Test func `a fence becomes stale when the lock's lease expires`() {
         var scene = LockFixture()
         scene.grantLease("l", delay: 1000)
         #expect(scene.lock("a", lease: "l") == "has it")
@@ -51,7 +51,7 @@ import Testing
             scene.apply(Self.put("k", "1", behind: Fence(Self.lock, token: token))) == Self.stale(token, nil))
     }
 
-    @Test func `are all looked at, and cover readers, leaders and holders of permits`() {
+    @Test func `every fence is checked, including those of read locks, elections and semaphores`() {
         var scene = LockFixture()
         #expect(scene.lock("r", .read) == "has it" && scene.lock("s", .read) == "has it")
         let readers = ["r", "s"].map { Fence(Self.lock, token: scene.token(of: $0)) }
@@ -73,7 +73,7 @@ import Testing
         #expect(scene.keyspace.text() == "k=1")
     }
 
-    @Test func `stand before any operation, which does nothing then`() {
+    @Test func `a stale fence rejects any kind of operation without side effects`() {
         var scene = LockFixture()
         #expect(scene.lock("a") == "has it")
         let fence = Fence(Self.lock, token: scene.token())
@@ -95,7 +95,8 @@ import Testing
         #expect(scene.keyspace.text() == "a=1" && scene.keyspace.coordination.count == rows)
     }
 
-    @Test func `keep their outcome under an idempotency key, whatever becomes of the lock`() throws {
+    @Test func `a fenced write's outcome is replayed by idempotency key even after the lock changes`() throws
+    {
         var keyspace = Keyspace()
         func apply(_ operation: Store.Operation, _ request: UInt64, key: String? = nil) -> Outcome {
             let command = Command(
@@ -145,7 +146,7 @@ import Testing
         ).encode()
     }
 
-    @Test func `are read as they were written, with and without an idempotency key`() throws {
+    @Test func `fenced commands round-trip, with and without an idempotency key`() throws {
         let many = (1...16).map { Fence(LockID(.election, "ü/\($0)"), token: .max - $0) }
         for fences in [[Fence(Self.lock, token: 1)], many] {
             for inner in CommandTests.operations {
@@ -163,7 +164,7 @@ import Testing
         }
     }
 
-    @Test func `that are none, too many, of no name or nested are no command`() {
+    @Test func `empty, oversized or nested fence lists and invalid lock names are malformed`() {
         let compact = Store.Operation.compact(Revision(3))
         let fence = Fence(Self.lock, token: 1)
         let bad: [Store.Operation] = [

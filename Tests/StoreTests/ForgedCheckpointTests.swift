@@ -125,7 +125,7 @@ struct Corruption: Sendable, CustomTestStringConvertible {
 }
 
 @Suite struct ForgedCheckpointTests {
-    @Test func `a checkpoint that says nothing wrong is read`() throws {
+    @Test func `a valid hand-built checkpoint is restored`() throws {
         let keyspace = try Keyspace.restored(ForgedCheckpoint().bytes())
         #expect(keyspace.text() == "a=v b=v")
         #expect(keyspace.text(at: 3) == "a=v c=v")
@@ -149,7 +149,7 @@ struct Corruption: Sendable, CustomTestStringConvertible {
         #expect(try Keyspace.restored(new.bytes()).digest == keyspace.digest)
     }
 
-    @Test func `a checkpoint of a version to come is refused by name`() {
+    @Test func `a checkpoint with an unknown version is rejected with that version`() {
         for version: UInt32 in [0, 3, .max] {
             var forged = ForgedCheckpoint()
             forged.version = version
@@ -204,7 +204,7 @@ struct Corruption: Sendable, CustomTestStringConvertible {
     ]
 
     @Test(arguments: wrongHistory)
-    func `changes that do not account for the records are refused`(lie: Corruption) throws {
+    func `a checkpoint whose changes do not match its records is rejected`(lie: Corruption) throws {
         var forged = ForgedCheckpoint()
         lie.apply(&forged)
         let bytes = forged.bytes()
@@ -263,7 +263,7 @@ struct Corruption: Sendable, CustomTestStringConvertible {
     ]
 
     @Test(arguments: wrongRecords + wrongRows + wrongNumbers)
-    func `records and numbers that no store has are refused`(lie: Corruption) {
+    func `a checkpoint with impossible records or counters is rejected`(lie: Corruption) {
         var forged = ForgedCheckpoint()
         lie.apply(&forged)
         let error = #expect(throws: CheckpointError.self) { try Keyspace.restored(forged.bytes()) }

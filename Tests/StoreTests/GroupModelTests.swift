@@ -136,7 +136,7 @@ private struct GroupTrial {
 
 @Suite struct GroupModelTests {
     @Test(arguments: 1...3, GroupStrategy.allCases)
-    func `no two members ever work on one partition, and groups settle`(
+    func `no two members ever own the same partition, and groups settle`(
         seed: UInt64, strategy: GroupStrategy
     ) throws {
         var trial = GroupTrial(seed: seed, strategy)

@@ -60,7 +60,7 @@ extension TimedStore {
         .rejected(.coordination(.group(rejection)))
     }
 
-    @Test func `a partition goes on when its owner has given it up, and not before`() throws {
+    @Test func `a partition is reassigned only after its owner has released it`() throws {
         var store = TimedStore()
         store.make("g", 4, .sticky)
         let joined = (store.join("g", "a"), store.join("g", "a"))
@@ -92,7 +92,7 @@ extension TimedStore {
         #expect(store.sync("g", "a").isRefused == false, "once more is no harm")
     }
 
-    @Test func `what a member had goes on at once when it is gone`() {
+    @Test func `a member's partitions are reassigned at once when it leaves or expires`() {
         var store = TimedStore()
         store.make("g", 4, .sticky)
         store.join("g", "a", for: 1_000)
@@ -109,7 +109,7 @@ extension TimedStore {
         #expect(store.keyspace.currentToken(ofPartition: 0, of: "g") == nil)
     }
 
-    @Test func `who does not give up in time is put out, and who has more to give up has more time`() {
+    @Test func `a member is evicted after the revocation timeout, which new revocations restart`() {
         var store = TimedStore()
         store.make("g", 6, .sticky, revocation: 1_000)
         store.join("g", "a")
@@ -124,7 +124,7 @@ extension TimedStore {
         #expect(store.join("g", "a")?.partitions.isEmpty == true, "it may come back, as any other")
     }
 
-    @Test func `who keeps partitions in the end is told so, and need not give up anything`() {
+    @Test func `a member whose revocation is cancelled keeps its partitions and is not evicted`() {
         var store = TimedStore()
         store.make("g", 4, .roundRobin, revocation: 1_000)
         store.join("g", "a")
@@ -136,7 +136,7 @@ extension TimedStore {
         #expect(store.keyspace.groupMember("a", of: "g")?.isRevoking == false, "nor is it put out")
     }
 
-    @Test func `sticky groups move as little as can be`() {
+    @Test func `the sticky strategy moves the minimum number of partitions`() {
         var store = TimedStore()
         store.make("g", 64, .sticky)
         var before = store.keyspace.owners(in: "g").map(\.token)
@@ -154,7 +154,7 @@ extension TimedStore {
         #expect(zip(before, tokens).count { $0 != $1 } == own)
     }
 
-    @Test func `hashed groups move only to who comes and from who goes`() {
+    @Test func `consistent hashing moves partitions only to joining or from leaving members`() {
         var store = TimedStore()
         store.make("g", 256, .consistentHash)
         for number in 1...50 { store.join("g", "worker-\(number)") }
@@ -173,7 +173,7 @@ extension TimedStore {
     }
 
     /// Uses names that differ in the last letter, as worker names typically do.
-    @Test func `weights share out evenly`() {
+    @Test func `consistent hashing distributes partitions evenly`() {
         for (members, partitions) in [(8, 4_096), (50, 4_096), (3, 1_024)] {
             let shares = PartitionAssignor(
                 targets: [Int?](repeating: nil, count: partitions),
@@ -190,7 +190,7 @@ extension TimedStore {
         }
     }
 
-    @Test func `settings change, but not the partitions under the members`() {
+    @Test func `group settings can change, but not the partition count while there are members`() {
         var store = TimedStore()
         #expect(store.join("g", "a") == nil)
         store.make("g")
@@ -212,7 +212,7 @@ extension TimedStore {
         ] { #expect(store.group(command) == refused(.notFound("g"))) }
     }
 
-    @Test func `a group has only so many members`() {
+    @Test func `joining a group beyond the member limit is rejected`() {
         var store = TimedStore()
         store.make("g", 1)
         store.join("g", "w")
@@ -230,7 +230,7 @@ extension TimedStore {
         #expect(store.join("g", "w")?.partitions.count == 1, "who is in stays in")
     }
 
-    @Test func `commands have a binary form, and nonsense has none`() {
+    @Test func `group commands round-trip through their encoding, and invalid ones are rejected`() {
         func read(_ command: GroupCommand) -> GroupCommand? {
             var writer = ByteWriter()
             command.action.encode(into: &writer)

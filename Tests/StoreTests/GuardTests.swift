@@ -29,7 +29,7 @@ extension Transaction.Step {
         }
     }
 
-    @Test func `tokens are compared with those of writers, readers, leaders and holders of permits`() {
+    @Test func `a held condition checks tokens of write locks, read locks, elections and semaphores`() {
         var scene = LockFixture()
         #expect(scene.lock("w") == "has it" && scene.lock("r", .read, "rw") == "has it")
         #expect(scene.lock("s", .read, "rw") == "has it" && scene.campaign("c") == "has it")
@@ -59,7 +59,7 @@ extension Transaction.Step {
                 == [FailedCondition(index: 0, found: nil, revision: nil)])
     }
 
-    @Test func `a nested transaction is chosen by a token`() {
+    @Test func `a nested transaction's branch is selected by a fencing token`() {
         var scene = LockFixture()
         #expect(scene.lock("a") == "has it" && scene.lock("b", wait: 9) == "waits at 1")
         let fence = Fence(LockID(.lock, "x"), token: scene.token())
@@ -79,7 +79,7 @@ extension Transaction.Step {
         #expect(inner.failed == [FailedCondition(index: 0, found: scene.token(), revision: nil)])
     }
 
-    @Test func `the lease of a key is compared, and none stands for the empty id`() {
+    @Test func `a condition can compare a key's lease, where the empty id means no lease`() {
         var scene = LockFixture()
         scene.grantLease("web")
         _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .existing("web")), .put("b", "1")])))
@@ -106,7 +106,7 @@ extension Transaction.Step {
                 ])
     }
 
-    @Test func `keys are put under leases at one revision, and end with them`() throws {
+    @Test func `a transaction attaches keys to leases at one revision, and they expire with them`() throws {
         var scene = LockFixture()
         scene.grantLease("web")
         scene.keyspace.put("plain", "0")
@@ -144,7 +144,7 @@ extension Transaction.Step {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `a key stays under its lease when that is asked for, and leaves it else`() {
+    @Test func `a put keeps the key's current lease if requested and otherwise detaches the key`() {
         var scene = LockFixture()
         scene.grantLease("web")
         let put = Transaction(then: [.put("a", "1", .existing("web")), .put("b", "1", .existing("web"))])
@@ -154,7 +154,7 @@ extension Transaction.Step {
         #expect(scene.keyspace.text() == "a=2 b=2")
     }
 
-    @Test func `a private lease lives on when its key is taken from it and another is put under it`() {
+    @Test func `a private lease survives a transaction that deletes its key and attaches another`() {
         var scene = LockFixture()
         _ = scene.apply(.transaction(Transaction(then: [.put("a", "1", .dedicated(milliseconds: 5_000))])))
         let id = scene.keyspace.leases(limit: 1)[0].id
@@ -169,7 +169,7 @@ extension Transaction.Step {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `a lease that is not there refuses all of it, before anything changes`() {
+    @Test func `a missing lease rejects the whole transaction without side effects`() {
         var scene = LockFixture()
         scene.keyspace.put("a", "1")
         let before = scene.keyspace
@@ -183,7 +183,7 @@ extension Transaction.Step {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `reads that are too much leave no lease behind`() {
+    @Test func `a transaction that exceeds the read limit leaves no lease behind`() {
         var scene = LockFixture()
         let big = [UInt8](repeating: 1, count: 1 << 20)
         for key in 0..<9 {
@@ -222,7 +222,7 @@ extension Transaction.Step {
         ).encode()
     }
 
-    @Test func `they are read as they were written`() throws {
+    @Test func `transactions with lock and lease conditions round-trip through their encoding`() throws {
         let transaction = Transaction(conditions: Self.conditions, then: Self.steps, otherwise: Self.steps)
         let bytes = Self.encoded(transaction)
         #expect(transaction.isEncodable && !transaction.isReadOnly)
@@ -232,7 +232,7 @@ extension Transaction.Step {
         }
     }
 
-    @Test func `what breaks the limits is no command`() {
+    @Test func `a transaction with an invalid key, lease id or lock name is malformed`() {
         let long = [UInt8](repeating: 1, count: Limits.leasedKeyBytes + 1)
         let put = Transaction(
             then: [
@@ -261,7 +261,7 @@ extension Transaction.Step {
         #expect(throws: CommandError.malformed) { try Command(decoding: bytes) }
     }
 
-    @Test func `what is held under a lease is told with its token`() {
+    @Test func `the locks held under a lease are listed with their fencing tokens`() {
         var scene = LockFixture()
         scene.grantLease("l")
         #expect(scene.lock("a", lease: "l", "one") == "has it")

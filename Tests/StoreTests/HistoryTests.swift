@@ -61,7 +61,9 @@ extension Keyspace {
 
     /// Revision 52 deletes the key.
     @Test(arguments: [0, 1, 42, 52, 53, 300, 626], [false, true])
-    func `pages of a hot key fit together, from wherever they begin`(compact: UInt64, descending: Bool) {
+    func `history pages of a hot key match the model from any starting revision`(
+        compact: UInt64, descending: Bool
+    ) {
         var (keyspace, model) = Self.hot()
         if compact > 0 { keyspace.apply(.compact(Revision(compact))) }
         for limit in [1, 7, 64, 1000] {
@@ -85,7 +87,7 @@ extension Keyspace {
         }
     }
 
-    @Test func `a page of no changes says whether there are any`() {
+    @Test func `a history page with limit 0 reports whether any changes exist`() {
         let (keyspace, _) = Self.hot()
         let page = keyspace.history(of: Array("hot".utf8), limit: 0)
         #expect(page.changes.isEmpty && page.more)
@@ -93,7 +95,7 @@ extension Keyspace {
         #expect(!keyspace.history(of: Array("hot".utf8), after: keyspace.revision, limit: 0).more)
     }
 
-    @Test func `history says what it was at each revision while it is freed step by step`() throws {
+    @Test func `retained revisions stay readable while compacted history is freed incrementally`() throws {
         var limits = Limits()
         limits.stepsPerCommand = 3
         limits.maximumStepsPerCommand = 3
@@ -130,7 +132,7 @@ extension Keyspace {
 
     // MARK: Copies
 
-    @Test func `copies that go on differently are as if they had never been one`() {
+    @Test func `diverging copies of a keyspace behave like independently restored ones`() {
         func run(_ seeds: [UInt64], forking: Bool) -> [Keyspace] {
             var forks: [Keyspace] = []
             var shared = Keyspace(limits: ModelTests.limits, leafCapacity: 4, innerCapacity: 4)
@@ -152,7 +154,7 @@ extension Keyspace {
         #expect(Set(forked.map(\.digest)).count == 4)
     }
 
-    @Test func `a frozen copy keeps its past while the original compacts and deletes it`() {
+    @Test func `a frozen copy keeps its history while the original deletes and compacts it`() {
         var (keyspace, model) = Self.hot()
         let frozen = keyspace
         let (digest, checkpoint) = (frozen.digest, frozen.checkpoint())
@@ -165,7 +167,7 @@ extension Keyspace {
         #expect(page == model.page(compact: 0, after: nil, limit: .max, descending: false))
     }
 
-    @Test func `a version lives as long as somebody can read it`() {
+    @Test func `a version is freed only when no copy of the keyspace can read it`() {
         var keyspace = Keyspace()
         keyspace.put("a", "first")
         weak let probe = try? keyspace.row(Array("a".utf8)).get()?.record
@@ -184,7 +186,7 @@ extension Keyspace {
     /// Large values make a key's versions fill several blocks. Small values put more versions in one block
     /// than the iterator fetches at a time.
     @Test(arguments: [300, 3])
-    func `history of many versions of a key comes back from a checkpoint`(valueCount: Int) throws {
+    func `a history with many versions of one key survives a checkpoint`(valueCount: Int) throws {
         var keyspace = Keyspace()
         let value = String(repeating: "v", count: valueCount)
         for number in 0..<2200 {

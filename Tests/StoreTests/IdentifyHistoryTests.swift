@@ -42,20 +42,20 @@ import Testing
         return keyspace
     }
 
-    @Test func `a bootstrap gets its identity and keeps its counters`() {
+    @Test func `a bootstrap assigns a history id and keeps the counters`() {
         let state = identified(backup, as: 7, clock: Self.epoch + Self.day)
         #expect(state.history == HistoryStamp(id: HistoryID(7), since: LogIndex(4)))
         #expect(counters(state) == counters(backup))
     }
 
-    @Test func `a restore continues at the microseconds since 2026`() {
+    @Test func `a restore advances the counters to the microseconds since 2026`() {
         let state = restored(backup, as: 7, clock: Self.epoch + Self.day)
         #expect(counters(state) == [86_400_000_000, 86_400_000_000])
         #expect(state.history.origin != nil && state.history.id == HistoryID(7))
         #expect(state.compactRevision == state.revision && state.count == 1)
     }
 
-    @Test func `only the first proposal has an effect`() {
+    @Test func `only the first proposal of a history id takes effect`() {
         let first = restored(backup, as: 7, clock: Self.epoch + Self.day)
         let second = identified(first, as: 8, clock: Self.epoch + 2 * Self.day)
         #expect(second.history == first.history && counters(second) == counters(first))
@@ -63,7 +63,7 @@ import Testing
 
     /// The clocks are behind the backup's, before 2026, and too far ahead.
     @Test(arguments: [epoch + day, epoch - day, 0, -1, epoch + 200 * 365 * day, Int64.max])
-    func `with a wrong clock two restores of one backup still move apart`(clock: Int64) {
+    func `two restores of one backup get distant counters even with a wrong clock`(clock: Int64) {
         let source = restored(backup, as: 1, clock: Self.epoch + 2 * Self.day)
         let one = counters(restored(source, as: 0x1234_5678_9abc_def0, clock: clock))
         let other = counters(restored(source, as: 0x0fed_cba9_8765_4321, clock: clock))
@@ -74,7 +74,7 @@ import Testing
         }
     }
 
-    @Test func `a clock that is a century ahead leaves room below 2^53`() {
+    @Test func `counters stay below 2^53 after a restore with a clock a century ahead`() {
         var state = restored(backup, as: 1, clock: Self.epoch + 140 * 365 * Self.day)
         for _ in 0..<100 {
             let next = restored(state, as: .max, clock: Self.epoch + Self.day)

@@ -285,7 +285,8 @@ private struct JobTrial {
 }
 
 @Suite struct JobModelTests {
-    @Test(arguments: 1...4) func `jobs agree with lists that are searched`(seed: UInt64) throws {
+    @Test(arguments: 1...4) func `jobs match a list-based model under random operations`(seed: UInt64) throws
+    {
         var trial = JobTrial(seed: seed)
         for step in 0..<1_600 {
             trial.step()

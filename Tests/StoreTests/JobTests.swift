@@ -48,7 +48,7 @@ extension TimedStore {
         return rejection
     }
 
-    @Test func `each part goes to one worker, and the job is completed with the last`() {
+    @Test func `each part goes to one worker, and the job completes with its last part`() {
         var store = TimedStore()
         let id = store.begin(3)
         let parts = [store.claim(id), store.claim(id, "v"), store.claim(id)].compactMap(\.self)
@@ -105,7 +105,7 @@ extension TimedStore {
             ])
     }
 
-    @Test func `a claim without a sign of life ends, and its part goes to another worker`() {
+    @Test func `a claim without heartbeats expires, and its part goes to another worker`() {
         var store = TimedStore()
         let id = store.begin(1) { ($0.timeout, $0.backupAfter) = (500, 60_000) }
         let old = store.claim(id)
@@ -135,7 +135,7 @@ extension TimedStore {
         #expect(store.keyspace.job(id)?.status == .completed)
     }
 
-    @Test func `a part that fails is tried again, after those that were never tried, until it is too much`() {
+    @Test func `a failed part is retried after untried parts, up to the attempt limit`() {
         var store = TimedStore()
         let id = store.begin(3) { $0.maximumAttempts = 2 }
         let first = store.claim(id)
@@ -166,7 +166,7 @@ extension TimedStore {
         #expect(store.keyspace.job(late)?.status == .failed(timeout))
     }
 
-    @Test func `a job is given up only when nobody tries any more`() {
+    @Test func `a job does not fail while a backup attempt is still running`() {
         var store = TimedStore()
         let id = store.begin(1) { ($0.maximumAttempts, $0.backupAfter) = (1, 100) }
         let slow = store.claim(id)
@@ -179,7 +179,7 @@ extension TimedStore {
         #expect(store.keyspace.job(id)?.status == .completed)
     }
 
-    @Test func `with a quorum the rest is called off`() {
+    @Test func `reaching a job's quorum cancels its remaining parts`() {
         var store = TimedStore()
         let id = store.begin(5) { $0.quorum = 3 }
         let parts = (0..<4).map { _ in store.claim(id) }
@@ -194,7 +194,7 @@ extension TimedStore {
         #expect(rejection(store.complete(part)) == .finished(other, "cancelled"))
     }
 
-    @Test func `a result that does not suit is refused, and the part stays claimed`() {
+    @Test func `a result of an incompatible kind is rejected, and the part stays claimed`() {
         var store = TimedStore()
         let suited: [Combination: [ResultKind]] = [
             .sum: [.number], .min: [.number], .max: [.number], .merge: [.object],
@@ -222,7 +222,7 @@ extension TimedStore {
             "texts and arrays don't mix")
     }
 
-    @Test func `a job holds so many bytes and no more`() {
+    @Test func `a result that exceeds the job's byte limit is rejected`() {
         var store = TimedStore()
         let long = [UInt8](repeating: 49, count: Limits.partResultBytes)
         let id = store.begin(100)
@@ -232,7 +232,7 @@ extension TimedStore {
         #expect(store.keyspace.job(id)?.done == 63 && store.keyspace.job(id)?.claimed == 1)
     }
 
-    @Test func `a range is parted without gaps, at the ends of what numbers there are, too`() {
+    @Test func `a range is split without gaps, even at the limits of Int64`() {
         func pieces(_ lower: Int64, _ upper: Int64, _ size: UInt64) -> [[Int64]] {
             guard let range = SplitRange(from: lower, to: upper, size: size) else { return [] }
             return (0..<UInt32(range.count)).map { [range.chunk($0).lower, range.chunk($0).upper] }
@@ -251,7 +251,7 @@ extension TimedStore {
         #expect(rows == 2, "parts that nobody has had need no rows")
     }
 
-    @Test func `finished jobs are forgotten after an hour, a bounded number of rows at once`() throws {
+    @Test func `finished jobs are deleted after an hour, in bounded batches of rows`() throws {
         var store = TimedStore()
         let id = store.begin(.range(SplitRange(from: 0, to: 2_000, size: 1)!)) { $0.quorum = 1_200 }
         for _ in 0..<1_200 { store.complete(store.claim(id)) }
@@ -269,7 +269,7 @@ extension TimedStore {
         #expect(maximum <= Limits.sweepCount + 5)
     }
 
-    @Test func `a part whose claim nobody heard of is open again`() {
+    @Test func `abandoning a claim request makes its part claimable again`() {
         var store = TimedStore()
         let id = store.begin(1)
         let request = store.nextRequest()
@@ -280,7 +280,7 @@ extension TimedStore {
         #expect(store.claim(id)?.failures == 0)
     }
 
-    @Test func `commands are the same after they were written and read, and nonsense is refused`() throws {
+    @Test func `job commands round-trip through their encoding, and invalid ones are rejected`() throws {
         var full = NewJob(.list([[1], [], [2, 3]]))
         (full.combination, full.quorum, full.maximumAttempts) = (.vote, 2, 9)
         func bad(_ parts: NewJob.Parts, _ change: (inout NewJob) -> Void = { _ in }) -> any JobAction {

@@ -19,7 +19,7 @@ import Testing
         #expect(digest(try keyspace.restored()) == digest(keyspace))
     }
 
-    @Test func `the shape of the trees and the backlog of history do not matter`() {
+    @Test func `the digest is independent of tree shape and of the history backlog`() {
         var limits = Limits()
         limits.deletionBatchSize = 2
         var (plain, lazy) = (Keyspace(), Keyspace(limits: limits, leafCapacity: 4, innerCapacity: 4))
@@ -34,7 +34,7 @@ import Testing
         #expect(digest(plain) == digest(lazy))
     }
 
-    @Test func `every part of the state counts`() {
+    @Test func `every part of the state affects the digest`() {
         let changes: [(inout Keyspace) -> Void] = [
             { _ in }, { $0.revision = $0.revision.next }, { $0.compactRevision = $0.compactRevision.next },
             { $0.lastTime = WallTime(milliseconds: 9_999) }, { $0.coordination.lastNumber += 1 },
@@ -58,7 +58,7 @@ import Testing
         #expect(Set(digests).count == changes.count)
     }
 
-    @Test func `a large state takes many steps, and later writes do not reach the frozen copy`() {
+    @Test func `a large state is hashed in many steps, unaffected by later writes`() {
         var keyspace = Keyspace()
         for number in 0..<20 { keyspace.put("k\(number)", String(repeating: "v", count: 100_000)) }
         let expected = digest(keyspace)

@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct RangeTests {
-    @Test func `a prefix ends before the next one`() {
+    @Test func `a prefix range ends before the next prefix`() {
         #expect(KeyRange.prefix([1, 2]) == KeyRange(start: [1, 2], end: [1, 3]))
         #expect(KeyRange.prefix([1, 255, 255]) == KeyRange(start: [1, 255, 255], end: [2]))
         #expect(KeyRange.prefix([255]) == KeyRange(start: [255], end: nil))
@@ -13,7 +13,7 @@ import Testing
         #expect(KeyRange(start: [2], end: [1]).isEmpty && !KeyRange.all.isEmpty)
     }
 
-    @Test func `pages of one revision fit together while writes go on`() throws {
+    @Test func `paging at a fixed revision is consistent despite concurrent writes`() throws {
         var keyspace = Keyspace()
         for number in 0..<30 { keyspace.put("k\(number + 10)", "old") }
         let revision = keyspace.revision
@@ -31,7 +31,7 @@ import Testing
         #expect(seen == [String](repeating: "old", count: 30))
     }
 
-    @Test func `rows outlive what they came from`() throws {
+    @Test func `a row stays readable after its key is overwritten, deleted and compacted`() throws {
         var keyspace = Keyspace()
         keyspace.put("a", "first")
         let row = try #require(try keyspace.row(Array("a".utf8)).get())
@@ -46,7 +46,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3, 100])
-    func `folding gives rows and prefixes once each`(limit: Int) throws {
+    func `a delimited listing returns each row and each common prefix once`(limit: Int) throws {
         var keyspace = Keyspace()
         for key in ["a", "a/", "a/1", "a/2/3", "a0", "b/1", "b/2", "c", "c//d", "\u{7f}/x"] {
             keyspace.put(key, key)
@@ -78,7 +78,7 @@ import Testing
         }
     }
 
-    @Test func `folding at the last possible prefix ends`() throws {
+    @Test func `a delimited listing terminates at the last possible prefix`() throws {
         var keyspace = Keyspace()
         keyspace.apply(.put(key: [255, 255, 47], value: [], guard: nil, returnPrevious: false))
         keyspace.apply(.put(key: [255, 255, 255], value: [], guard: nil, returnPrevious: false))
@@ -86,7 +86,7 @@ import Testing
         #expect(page.commonPrefixes == [[255]] && page.rows.isEmpty && page.next == nil)
     }
 
-    @Test func `history comes in pages from either end`() {
+    @Test func `a key's history can be paged in ascending and descending order`() {
         var keyspace = Keyspace()
         for number in 1...5 { keyspace.put("a", "\(number)", time: Int64(number)) }
         keyspace.delete("a")
@@ -110,7 +110,7 @@ import Testing
 }
 
 @Suite struct CompactionTests {
-    @Test func `history is bounded by number and by age`() {
+    @Test func `history is bounded by revision count and by age`() {
         var limits = Limits()
         (limits.minimumRevisions, limits.maximumRevisions, limits.historyAge) = (10, 50, 100)
         var keyspace = Keyspace(limits: limits)
@@ -128,7 +128,7 @@ import Testing
         #expect(keyspace.events.count == 10)
     }
 
-    @Test func `large values shorten history`() {
+    @Test func `history is bounded by bytes, so large values shorten it`() {
         var limits = Limits()
         limits.historyBytes = 10_000
         var keyspace = Keyspace(limits: limits)
@@ -141,7 +141,7 @@ import Testing
         #expect(keyspace.text() == "a=\(value)")
     }
 
-    @Test func `explicit compaction is seen at once and freed step by step`() {
+    @Test func `explicit compaction takes effect at once and frees memory incrementally`() {
         var keyspace = Keyspace()
         for number in 0..<100 { keyspace.put("k\(number % 10)", "\(number)") }
         let frozen = keyspace
@@ -159,7 +159,7 @@ import Testing
         #expect(frozen.text(at: 51).hasPrefix("k0=40"))
     }
 
-    @Test func `time never goes back`() {
+    @Test func `an earlier command timestamp does not move the keyspace's time back`() {
         var keyspace = Keyspace()
         for (time, expected) in [(5, 5), (3, 5), (Int64.min, 5), (7, 7), (.max, .max), (1, .max)] {
             keyspace.put("a", "1", time: time)
@@ -167,7 +167,7 @@ import Testing
         }
     }
 
-    @Test func `entries are applied in their order, each once`() async {
+    @Test func `applying an entry out of order or twice traps`() async {
         await #expect(processExitsWith: .failure) {
             var keyspace = Keyspace()
             keyspace.skip(index: LogIndex(2), term: Term(1))

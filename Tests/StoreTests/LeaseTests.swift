@@ -4,7 +4,7 @@ import Testing
 @testable import Store
 
 @Suite struct LeaseTests {
-    @Test func `a lease is granted with an id of its own, or the one that was asked for`() {
+    @Test func `a lease is granted with a generated id or with the requested one`() {
         var keyspace = Keyspace()
         keyspace.put("k", "1")
         let outcome = keyspace.lease(
@@ -25,7 +25,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `an id that is made is never one that a client has chosen`() {
+    @Test func `a generated lease id never collides with a client-chosen id`() {
         var keyspace = Keyspace()
         keyspace.grant("l-2")
         keyspace.grant("l-3")
@@ -40,7 +40,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `what is not there can't be renewed, revoked or put under`() {
+    @Test func `renewing, revoking or attaching a key to a missing lease is rejected`() {
         var keyspace = Keyspace()
         let rejection = Outcome.rejected(.coordination(.leaseNotFound("a")))
         #expect(keyspace.lease(RenewLease(id: "a", timeToLive: 1)) == rejection)
@@ -51,7 +51,7 @@ import Testing
     }
 
     @Test
-    func `a lease takes its keys with it at one revision, in their order, and says that it was the cause`() {
+    func `revoking a lease deletes its keys in order at one revision and records the cause`() {
         var keyspace = Keyspace()
         keyspace.grant("a")
         for key in ["z", "b", "m"] { keyspace.put(key, "1", under: .existing("a")) }
@@ -66,7 +66,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `all keys of leases that end together share one revision in the order of keys`() {
+    @Test func `keys of leases that expire together are deleted at one revision, in key order`() {
         var keyspace = Keyspace()
         let timers = ["x", "y"].map { keyspace.grant($0).timer }
         for (key, lease) in [("d", "x"), ("a", "y"), ("c", "x"), ("b", "y")] {
@@ -78,7 +78,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a lease without keys ends without a revision`() {
+    @Test func `revoking a lease without keys does not advance the revision`() {
         var keyspace = Keyspace()
         keyspace.grant("a")
         #expect(
@@ -86,7 +86,7 @@ import Testing
                 == .coordinated(.lease(.revoked(keys: 0, holds: 0, revision: Revision(1)))))
     }
 
-    @Test func `keys of a lease that releases them stay, at a new revision and under no lease`() {
+    @Test func `when a release-mode lease expires, its keys are detached at a new revision`() {
         var keyspace = Keyspace()
         let timer = keyspace.grant("a", end: .release).timer
         keyspace.put("k", "1", under: .existing("a"))
@@ -101,7 +101,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `both kinds of ends may happen in one command`() {
+    @Test func `delete-mode and release-mode leases can expire in one command`() {
         var keyspace = Keyspace()
         let timers = [keyspace.grant("d").timer, keyspace.grant("r", end: .release).timer]
         keyspace.put("1", "x", under: .existing("r"))
@@ -112,7 +112,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a key moves from lease to lease, and to none with a plain write`() {
+    @Test func `a put moves a key between leases, and a plain put detaches it`() {
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.grant("b")
@@ -130,7 +130,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a key moves between leases whose ids Unicode holds for equal`() {
+    @Test func `a key moves between leases whose ids are canonically equivalent in Unicode`() {
         var keyspace = Keyspace()
         let (composed, decomposed) = ("caf\u{e9}", "cafe\u{301}")
         keyspace.grant(composed)
@@ -145,7 +145,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a key keeps its lease if that is asked for`() {
+    @Test func `a put keeps the key's current lease if requested`() {
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.put("k", "1", under: .existing("a"))
@@ -166,7 +166,7 @@ import Testing
     }
 
     @Test(arguments: ["delete", "range", "increment", "batch", "transaction"])
-    func `whatever writes or deletes a key takes it from its lease`(_ how: String) {
+    func `any other write or delete of a key detaches it from its lease`(_ how: String) {
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.put("k", "1", under: .existing("a"))
@@ -192,7 +192,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a guard that fails grants no lease of its own`() {
+    @Test func `a put whose guard fails does not grant a private lease`() {
         var keyspace = Keyspace()
         keyspace.put("k", "1")
         let number = keyspace.coordination.lastNumber
@@ -237,14 +237,14 @@ import Testing
         return (keyspace, id, lease.timer)
     }
 
-    @Test func `a lease of its own ends with its key and the key with it`() {
+    @Test func `the expiry of a private lease deletes its key and leaves no rows behind`() {
         var (keyspace, id, timer) = sample()
         keyspace.fire([timer])
         #expect(keyspace.count == 0 && keyspace.coordination.count == 0)
         #expect(keyspace.changeText(from: 3) == "3:-k(\(id))")
     }
 
-    @Test func `writing again starts the time again, under another lease`() {
+    @Test func `rewriting a key with a TTL restarts the TTL under a new private lease`() {
         var (keyspace, id, timer) = sample()
         guard case .put(let again) = keyspace.put("k", "2", under: .dedicated(milliseconds: 2_000)) else {
             Issue.record("not written")
@@ -256,7 +256,7 @@ import Testing
         keyspace.checkLeases()
     }
 
-    @Test func `a plain write ends it and tells so`() {
+    @Test func `a plain put ends the key's private lease and emits notifications`() {
         var (keyspace, id, timer) = sample()
         _ = keyspace.takeNotifications()
         keyspace.put("k", "2")
@@ -267,7 +267,7 @@ import Testing
         #expect(keyspace.coordination.count == 0)
     }
 
-    @Test func `it can be kept, renewed and revoked like others`() {
+    @Test func `a private lease can be kept, renewed and revoked like any other lease`() {
         var (keyspace, id, timer) = sample()
         keyspace.put("k", "2", under: .current)
         #expect(keyspace.lease(ofKey: "k") == id && keyspace.lease(id)?.timer == timer)
@@ -278,7 +278,7 @@ import Testing
         #expect(keyspace.count == 0 && keyspace.coordination.count == 0)
     }
 
-    @Test func `another key under it keeps it alive`() {
+    @Test func `a private lease lives as long as any key is attached to it`() {
         var (keyspace, id, _) = sample()
         keyspace.put("j", "1", under: .existing(id))
         keyspace.delete("k")
@@ -290,7 +290,7 @@ import Testing
 }
 
 @Suite struct CoordinationLimitTests {
-    @Test func `what would add to a full state is refused by name, and what ends or renews is not`() {
+    @Test func `full coordination state rejects grants and attaches but allows renew and revoke`() {
         var keyspace = Keyspace()
         keyspace.grant("a")
         keyspace.put("k", "1", under: .existing("a"))
@@ -310,7 +310,7 @@ import Testing
         #expect(keyspace.grant("b").id == "b")
     }
 
-    @Test func `keys under leases may be a little shorter than others`() {
+    @Test func `leased keys are limited to leasedKeyBytes`() {
         var keyspace = Keyspace()
         let id = String(repeating: "l", count: Limits.leaseIDBytes)
         keyspace.grant(id)
@@ -327,7 +327,7 @@ import Testing
 }
 
 @Suite struct LeaseCheckpointTests {
-    @Test func `leases, their keys and timers come back, and go on as they would have`() throws {
+    @Test func `leases, their keys and their timers survive a checkpoint and keep working`() throws {
         var keyspace = Keyspace()
         let timer = keyspace.grant("a", ttl: 7_000, end: .release).timer
         keyspace.put("k", "1", under: .existing("a"))
@@ -356,7 +356,7 @@ import Testing
         #expect(restored.digest == keyspace.digest, "the numbers go on")
     }
 
-    @Test func `many rows take many blocks`() throws {
+    @Test func `many coordination rows span several checkpoint blocks`() throws {
         var keyspace = Keyspace()
         let meta = String(repeating: "m", count: 4_000)
         for number in 0..<300 {
@@ -374,7 +374,7 @@ import Testing
         restored.checkLeases()
     }
 
-    @Test func `every part of leases is in the digest`() {
+    @Test func `every part of the lease state affects the digest`() {
         var plain = Keyspace()
         plain.grant("a")
         plain.put("k", "1", under: .existing("a"))

@@ -175,7 +175,7 @@ struct LockModelTests {
     }
 
     @Test(arguments: 1...8 as ClosedRange<UInt64>)
-    func `Random commands come to what the model says and leave nothing behind`(seed: UInt64) {
+    func `random lock commands match the model and leave no rows behind`(seed: UInt64) {
         var run = Run(seed: seed)
         for _ in 0..<400 { run.step() }
         #expect(run.keyspace.digest == run.twin.digest)

@@ -7,7 +7,7 @@ struct SeatTests {
     private let semaphore = LockID(.semaphore, "s")
     private let election = LockID(.election, "e")
 
-    @Test func `A lock is given to one at a time in the order of the log with ever greater tokens`() {
+    @Test func `a lock is granted to one holder at a time, in log order, with increasing tokens`() {
         var scene = LockFixture()
         #expect(scene.lock("a") == "has it")
         #expect(scene.lock("b") == "held by a, place 1")
@@ -25,7 +25,7 @@ struct SeatTests {
         #expect(scene.lock("z", "y") == "has it")
     }
 
-    @Test func `Readers share a lock and none of them overtakes a writer that waits`() {
+    @Test func `readers share a lock and never overtake a waiting writer`() {
         var scene = LockFixture()
         #expect(scene.lock("a", .read) == "has it")
         #expect(scene.lock("b", .read) == "has it")
@@ -43,7 +43,7 @@ struct SeatTests {
         #expect(scene.text() == "c d | v")
     }
 
-    @Test func `A token that was given back is known as such and that of others changes nothing`() {
+    @Test func `a repeated release is recognized, and a wrong token changes nothing`() {
         var scene = LockFixture()
         _ = scene.lock("a")
         _ = scene.lock("b", "y")
@@ -61,7 +61,7 @@ struct SeatTests {
         #expect(scene.text(LockID(.lock, "y")) == "b | ")
     }
 
-    @Test func `A wait that is over gives up its place and tells who had it`() {
+    @Test func `a waiter that times out leaves the queue and is notified of the current holder`() {
         var scene = LockFixture()
         _ = scene.lock("a")
         _ = scene.lock("b", wait: 1000)
@@ -72,7 +72,7 @@ struct SeatTests {
         #expect(scene.text() == "a | c d")
     }
 
-    @Test func `A lock passes on when its lease expires but not before the delay that the lease asked for`() {
+    @Test func `a lock whose lease expires passes to the next waiter only after the lock delay`() {
         var scene = LockFixture()
         scene.grantLease("l", delay: 700)
         _ = scene.lock("a", lease: "l")
@@ -90,7 +90,7 @@ struct SeatTests {
         #expect(scene.lock("t") == "held by s, place 1")
     }
 
-    @Test func `A lease that is revoked needs no delay`() {
+    @Test func `revoking a lease releases its lock without the lock delay`() {
         var scene = LockFixture()
         scene.grantLease("l", delay: 700)
         _ = scene.lock("a", lease: "l")
@@ -99,7 +99,7 @@ struct SeatTests {
         #expect(scene.takeNotifications() == "b has it")
     }
 
-    @Test func `Nobody gets a lock under a lease that ends at the same moment`() {
+    @Test func `a lock is not granted to a waiter whose lease expires in the same command`() {
         var scene = LockFixture()
         for lease in ["l", "m", "n"] { scene.grantLease(lease) }
         _ = scene.lock("a", lease: "l")
@@ -113,7 +113,7 @@ struct SeatTests {
         #expect(scene.lock("e", lease: "m") == "leaseNotFound(\"m\")")
     }
 
-    @Test func `A client that is gone gives up its place or gives back what it has`() {
+    @Test func `abandoning a request removes its waiter or releases its lock`() {
         var scene = LockFixture()
         for owner in ["a", "b", "c"] { _ = scene.lock(owner, wait: 1000) }
         func abandon(_ owner: String) -> Outcome {
@@ -127,7 +127,7 @@ struct SeatTests {
         #expect(abandon("b") == .coordinated(.abandoned(false)))
     }
 
-    @Test func `The same request once more gets what it has, and another of the same owner waits`() {
+    @Test func `a repeated request gets the same outcome, and a new one by the same owner waits`() {
         var keyspace = Keyspace()
         let request = LockRequest(LockID(.lock, "x"), owner: "a", wait: 100)
         func ask(_ id: UInt64) -> Outcome {
@@ -144,7 +144,7 @@ struct SeatTests {
         #expect(keyspace.lockOutcome(of: RequestID(high: 9, low: 2)) == .waiting(position: 1))
     }
 
-    @Test func `A small request to a semaphore does not overtake a large one`() {
+    @Test func `a small semaphore request does not overtake a waiting large one`() {
         var scene = LockFixture()
         #expect(scene.take("a") == "no such thing")
         #expect(scene.lock(PutSemaphore("s", permits: 4)) == "new: 0 of 4")
@@ -158,7 +158,7 @@ struct SeatTests {
         #expect(scene.text(semaphore) == "b c | d")
     }
 
-    @Test func `A semaphore that shrinks takes nothing away and lets nobody in until it has room`() {
+    @Test func `a shrunk semaphore keeps its holders and admits nobody until permits are free`() {
         var scene = LockFixture()
         scene.lock(PutSemaphore("s", permits: 4))
         for owner in ["a", "b", "c"] { _ = scene.take(owner) }
@@ -177,7 +177,7 @@ struct SeatTests {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `Candidates are elected by priority and then in the order of the log`() {
+    @Test func `candidates are elected by priority, then in log order`() {
         var scene = LockFixture()
         #expect(scene.campaign("a") == "has it")
         #expect(scene.campaign("b") == "waits at 1")
@@ -194,7 +194,7 @@ struct SeatTests {
         #expect(scene.text(election) == "c | d b")
     }
 
-    @Test func `A lock that is broken goes to the next`() {
+    @Test func `breaking a lock grants it to the next waiter`() {
         var scene = LockFixture()
         #expect(scene.lock(BreakLock(LockID(.lock, "x"))) == "no such thing")
         _ = scene.lock("a", .read)
@@ -212,7 +212,7 @@ struct SeatTests {
         #expect(scene.text() == "e | ")
     }
 
-    @Test func `A lock's own lease ends with the last of what is under it`() {
+    @Test func `a lock's private lease outlives the lock while a key is still attached`() {
         var scene = LockFixture()
         _ = scene.lock("a")
         let lease = scene.keyspace.holders(of: LockID(.lock, "x"), limit: 1)[0].lease.id
@@ -229,7 +229,7 @@ struct SeatTests {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `A lock under the own lease of a key outlives the key until the lease expires`() {
+    @Test func `a lock under a key's private lease outlives the key until the lease expires`() {
         var scene = LockFixture()
         let put = scene.apply(
             .leasedPut(
@@ -246,7 +246,7 @@ struct SeatTests {
         #expect(scene.keyspace.coordination.count == 0)
     }
 
-    @Test func `Waiters beyond the limit are refused`() {
+    @Test func `waiters beyond the limit are rejected`() {
         var scene = LockFixture()
         scene.keyspace = Keyspace()
         _ = scene.lock("a")
@@ -257,7 +257,7 @@ struct SeatTests {
 
     private static let waiting = Operation.act(AcquireLock(LockRequest(LockID(.lock, "x"), wait: 1000)))
 
-    @Test func `Locks are listed by prefix and page by page`() {
+    @Test func `locks are listed by prefix and in pages`() {
         var scene = LockFixture()
         for name in ["b", "a/2", "a/1", "a/3", "a"] { _ = scene.lock("o", name) }
         scene.lock(PutSemaphore("a/9", permits: 1))
@@ -295,8 +295,9 @@ struct SeatCodingTests {
         ).encode()
     }
 
-    @Test(arguments: commands) func `Commands are read as they were written`(_ command: any LockAction) throws
-    {
+    @Test(arguments: commands) func `lock commands round-trip through their encoding`(
+        _ command: any LockAction
+    ) throws {
         let bytes = encoded(command)
         #expect(try Command(decoding: bytes).operation == .act(command))
         for count in 0..<bytes.count {
@@ -316,14 +317,14 @@ struct SeatCodingTests {
             ProclaimValue(lock, token: 1, value: "only leaders tell something"),
             ProclaimValue(election, token: 1, value: String(repeating: "x", count: 4097)),
         ] as [any LockAction])
-    func `Commands that nobody may send are refused whole`(_ command: any LockAction) {
+    func `invalid lock commands are rejected as malformed`(_ command: any LockAction) {
         #expect(throws: CommandError.malformed) { try Command(decoding: encoded(command)) }
         var keyspace = Keyspace()
         let outcome = keyspace.apply(encoded: encoded(command), index: LogIndex(1), term: Term(1))
         #expect(outcome == .rejected(.malformedCommand))
     }
 
-    @Test func `Outcomes are read as they were written`() throws {
+    @Test func `lock outcomes round-trip through their encoding`() throws {
         var scene = LockFixture()
         _ = scene.lock("a")
         let grant = try #require(scene.keyspace.holders(of: LockID(.lock, "x"), limit: 1).first)

@@ -49,7 +49,7 @@ extension TimedStore {
 }
 
 @Suite struct `Logged messages` {
-    @Test func `they wait in the order of the log until they are taken`() throws {
+    @Test func `messages stay in the inbox in log order until they are acknowledged`() throws {
         var store = TimedStore()
         store.enter("a")
         store.enter("b")
@@ -75,7 +75,7 @@ extension TimedStore {
         #expect(store.keyspace.loggedCount(in: "a") == 2)
     }
 
-    @Test func `they keep what the sender's node says to that of the recipient`() throws {
+    @Test func `a message's context is stored with it, and an oversized context is rejected`() throws {
         var store = TimedStore()
         var message = OutgoingMessage(
             to: [.init(inbox: "n1", isNode: true)], sender: "s", channel: "c", body: [1], timeToLive: 9)
@@ -90,7 +90,7 @@ extension TimedStore {
         #expect(refused == .rejected(.malformedCommand) && store.keyspace.loggedCount(in: "n1") == 3)
     }
 
-    @Test func `recipients must be known, each by itself`() {
+    @Test func `each recipient is checked separately, and unknown recipients get no message`() {
         var store = TimedStore()
         store.enter("a")
         let mixed = store.send("x", to: ["nobody", "a", "n2"], nodes: ["n2"])
@@ -104,7 +104,7 @@ extension TimedStore {
         #expect(store.keyspace.coordination.count == before)
     }
 
-    @Test func `they outlive the participant's lease, and end with their own time`() {
+    @Test func `messages outlive the participant's lease and expire by their own TTL`() {
         var store = TimedStore()
         store.enter("a", for: 1_000)
         _ = store.send("long", to: ["a"], for: 10_000)
@@ -121,7 +121,7 @@ extension TimedStore {
         #expect(store.keyspace.coordination.timerCount == 1, "that of the participant's lease")
     }
 
-    @Test func `whoever sets the clock ends none of them, and keeps none`() {
+    @Test func `a wall-clock jump neither expires nor extends a message`() {
         var store = TimedStore()
         store.enter("a")
         _ = store.send("long", to: ["a"], for: 10_000)
@@ -138,7 +138,7 @@ extension TimedStore {
         #expect(store.texts("a") == [])
     }
 
-    @Test func `a full inbox refuses, and has room again`() {
+    @Test func `a full inbox rejects messages until some are acknowledged`() {
         var store = TimedStore()
         store.enter("a")
         store.enter("b")
@@ -163,7 +163,9 @@ extension TimedStore {
 
     /// Compares with a model: every message that was neither consumed nor expired is present and in order,
     /// even after checkpoints.
-    @Test(arguments: 1...8) func `none is lost, repeated or out of order`(_ seed: Int) throws {
+    @Test(arguments: 1...8) func `no message is lost, duplicated or reordered under random operations`(
+        _ seed: Int
+    ) throws {
         struct Kept: Equatable {
             var text: String
             var until: Int64
@@ -209,7 +211,7 @@ extension TimedStore {
         #expect(store.inboxRows == 0, "nothing is left behind")
     }
 
-    @Test func `what is not well formed is refused`() throws {
+    @Test func `malformed send and acknowledge commands are rejected`() throws {
         func message(_ names: [String], _ time: Int64 = 1, sender: String = "s") -> any ParticipantAction {
             SendLoggedMessage(
                 OutgoingMessage(

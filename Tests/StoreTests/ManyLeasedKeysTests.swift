@@ -31,7 +31,7 @@ import Testing
     }
 
     @Test(arguments: [(FormatLevel.first, 0), (.sweptLeases, 3)])
-    func `leases learn of a deleted range step by step, where all members know how`(
+    func `a range delete sweeps leases incrementally if the format level supports it`(
         level: FormatLevel, steps: Int
     ) {
         var keyspace = filled(at: level)
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test(arguments: [false, true])
-    func `a key that is written again before the sweep belongs to its new lease alone`(sweepsFirst: Bool)
+    func `a key rewritten before the sweep belongs only to its new lease`(sweepsFirst: Bool)
         throws
     {
         var keyspace = filled(at: .sweptLeases)
@@ -63,7 +63,9 @@ import Testing
     }
 
     @Test(arguments: [0, 2, 100])
-    func `released keys keep their types, and many come into history later`(deletionsAtOnce: Int) throws {
+    func `released keys keep their content type, and large releases use the history backlog`(
+        deletionsAtOnce: Int
+    ) throws {
         var limits = Limits()
         limits.deletionBatchSize = deletionsAtOnce
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)
@@ -86,7 +88,7 @@ import Testing
     }
 
     @Test(arguments: [0, 2, 3, 100])
-    func `leases end alike in parts of any size`(deletionsAtOnce: Int) {
+    func `lease expiry gives the same result for any deletion batch size`(deletionsAtOnce: Int) {
         var limits = Limits()
         limits.deletionBatchSize = deletionsAtOnce
         var keyspace = Keyspace(limits: limits, leafCapacity: 3, innerCapacity: 4)

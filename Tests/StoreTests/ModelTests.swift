@@ -75,7 +75,7 @@ extension TestRandom {
     }
 
     @Test(arguments: 1...6)
-    func `the store agrees with a list of all versions`(seed: UInt64) throws {
+    func `the store matches a naive multi-version model under random operations`(seed: UInt64) throws {
         var random = TestRandom(seed: seed)
         var limits = Self.limits
         // Make the history backlog common.
@@ -210,7 +210,7 @@ extension TestRandom {
         return restored
     }
 
-    @Test func `a restored store goes on as the original does`() throws {
+    @Test func `a restored store behaves the same as the original`() throws {
         var random = TestRandom(seed: 17)
         var original = Keyspace(limits: Self.limits)
         for step in 0..<300 {
@@ -227,7 +227,7 @@ extension TestRandom {
         }
     }
 
-    @Test func `how far history is behind makes no difference`() {
+    @Test func `the history backlog does not affect outcomes or compaction`() {
         var random = TestRandom(seed: 18)
         var limits = Self.limits
         var prompt = Keyspace(limits: limits)
@@ -250,7 +250,7 @@ extension TestRandom {
         #expect(prompt.checkpoint() == late.checkpoint())
     }
 
-    @Test func `two runs give equal bytes`() {
+    @Test func `two runs with the same seed give identical outcomes, digests and checkpoints`() {
         let runs = (0..<2).map { _ in
             var random = TestRandom(seed: 5)
             var keyspace = Keyspace(limits: Self.limits)
@@ -265,7 +265,7 @@ extension TestRandom {
         #expect(runs[0].2 == runs[1].2)
     }
 
-    @Test func `an entry applied to two copies gives one state`() {
+    @Test func `applying an entry to two copies gives the same outcome and state`() {
         var random = TestRandom(seed: 6)
         var keyspace = Keyspace(limits: Self.limits)
         for step in 0..<300 {

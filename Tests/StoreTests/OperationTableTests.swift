@@ -171,7 +171,7 @@ private func describe(_ outcome: Outcome) -> String {
             """)
     }
 
-    @Test func `increments count in decimal text`() {
+    @Test func `increment operates on decimal text and rejects overflow and non-integers`() {
         run(
             """
             incr n 5            | 5 r2 v1
@@ -231,7 +231,7 @@ private func describe(_ outcome: Outcome) -> String {
             """)
     }
 
-    @Test func `the past can be read until it is compacted`() {
+    @Test func `past revisions can be read until they are compacted`() {
         run(
             """
             put a 1             | new r2 c2 v1

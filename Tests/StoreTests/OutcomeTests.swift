@@ -28,7 +28,7 @@ import Testing
 
     // MARK: Idempotency keys
 
-    @Test func `a request with a key is carried out once, and its outcome told again`() throws {
+    @Test func `a request with an idempotency key is applied once, and a retry replays its outcome`() throws {
         var keyspace = Keyspace()
         let first = Self.apply(Self.increment(), to: &keyspace, request: 1, key: "k")
         let again = Self.apply(Self.increment(), to: &keyspace, request: 2, key: "k")
@@ -43,7 +43,7 @@ import Testing
     }
 
     @Test
-    func `another request under the same key is refused, and the same key of another principal is another`() {
+    func `reusing an idempotency key for another request is rejected, per principal`() {
         var keyspace = Keyspace()
         _ = Self.apply(Self.increment(), to: &keyspace, request: 1, key: "k")
         let other = Self.apply(Self.increment(), to: &keyspace, request: 2, key: "k", fingerprint: 2)
@@ -53,7 +53,7 @@ import Testing
         #expect(keyspace.state(of: .key("k", principal: "q")) == .unknown)
     }
 
-    @Test func `a refusal of the state machine is remembered too`() {
+    @Test func `a rejection by the state machine is also replayed`() {
         var keyspace = Keyspace()
         let delete = Operation.delete(
             key: Array("a".utf8), guard: nil, returnPrevious: false, mustExist: true)
@@ -65,7 +65,7 @@ import Testing
         #expect(keyspace.text() == "a=1")
     }
 
-    @Test func `every outcome is the same after it was remembered`() throws {
+    @Test func `every kind of outcome round-trips through its stored encoding`() throws {
         let item = Item(
             key: [0, 255], value: [1, 2], createRevision: Revision(3), modRevision: Revision(4), version: 2,
             lease: "l-1")
@@ -145,7 +145,7 @@ import Testing
 
     private struct Missing: Error {}
 
-    @Test func `whoever repeats a request that waits is told that it does, and then how it ended`() throws {
+    @Test func `retrying a waiting request replays the wait, and later its final outcome`() throws {
         var keyspace = Keyspace()
         let first = Self.apply(Self.acquire("a"), to: &keyspace, request: 1)
         let waiting = Self.apply(Self.acquire("b"), to: &keyspace, request: 2, key: "k")
@@ -171,7 +171,7 @@ import Testing
         #expect(keyspace.holders(of: LockID(.lock, "x"), limit: 9).isEmpty)
     }
 
-    @Test func `a wait that runs out is remembered as that`() throws {
+    @Test func `a wait that timed out is replayed as a failed wait`() throws {
         var keyspace = Keyspace()
         _ = Self.apply(Self.acquire("a"), to: &keyspace, request: 1)
         _ = keyspace.takeNotifications()
@@ -187,7 +187,7 @@ import Testing
         #expect(keyspace.coordination.outcomes.waiting == 0)
     }
 
-    @Test func `a receiver that found nothing, or no queue, may try again under its key`() {
+    @Test func `a receive that found no message or no queue can be retried with its idempotency key`() {
         var keyspace = Keyspace()
         let receive = Operation.coordinate(.queue(.receive("q", maximum: 1, visibility: nil, consumer: "c")))
         let none = Self.apply(receive, to: &keyspace, request: 1, key: "k")
@@ -202,7 +202,7 @@ import Testing
         #expect(Self.apply(receive, to: &keyspace, request: 5, key: "other").isEmptyReceive)
     }
 
-    @Test func `when outcomes have too many bytes the oldest are forgotten, and their waits with them`()
+    @Test func `over the byte limit, the oldest outcomes are evicted along with their wait records`()
         throws
     {
         var keyspace = Keyspace()
@@ -220,7 +220,7 @@ import Testing
         #expect(keyspace.coordination.outcomes.bytes == Limits.outcomeBytes)
     }
 
-    @Test func `the commands of one request have keys of their own`() throws {
+    @Test func `each command of a multi-part request gets its own idempotency key`() throws {
         let key = IdempotencyKey(key: String(repeating: "k", count: IdempotencyKey.maxBytes), fingerprint: 7)
         #expect(key.part(0) == key && key.part(1) != key.part(2))
         for part in [key.part(1), key.part(.max)] {
@@ -234,7 +234,7 @@ import Testing
 
     // MARK: Requests
 
-    @Test func `what became of each of the last requests is known, also after a restart`() throws {
+    @Test func `the status of recent requests can be looked up, also after a restart`() throws {
         var keyspace = Keyspace()
         _ = Self.apply(Self.put, to: &keyspace, request: 1)
         _ = Self.apply(Self.put, to: &keyspace, request: 2)
@@ -259,7 +259,7 @@ import Testing
         #expect(try keyspace.restored().digest == keyspace.digest)
     }
 
-    @Test func `the log of requests is bounded, and says what it may have forgotten`() throws {
+    @Test func `the request log is bounded and reports evicted requests as expired`() throws {
         var log = RequestLog()
         let count = UInt64(RequestLog.limit + 2_000)
         for number in 1...count {
@@ -284,7 +284,7 @@ import Testing
 
     // MARK: Cancelling
 
-    @Test func `a cancelled request is never carried out, whichever way it is named`() throws {
+    @Test func `a request cancelled by id or by idempotency key is never applied`() throws {
         var keyspace = Keyspace()
         let cancel = Operation.coordinate(.cancel(.id(Self.id(9))))
         #expect(Self.apply(cancel, to: &keyspace, request: 1) == .coordinated(.request(.never)))
@@ -298,7 +298,7 @@ import Testing
         #expect(Self.apply(cancel, to: &keyspace, request: 11) == .coordinated(.request(.never)))
     }
 
-    @Test func `what was carried out can't be cancelled any more`() {
+    @Test func `an applied request can no longer be cancelled`() {
         var keyspace = Keyspace()
         _ = Self.apply(Self.put, to: &keyspace, request: 1, key: "k")
         let known = keyspace.state(of: .id(Self.id(1)))
@@ -323,7 +323,7 @@ import Testing
         return armed
     }
 
-    @Test func `keys are forgotten after a day, and leave nothing behind`() throws {
+    @Test func `idempotency keys expire after a day and leave no rows behind`() throws {
         var keyspace = Keyspace()
         _ = Self.apply(Self.increment(), to: &keyspace, request: 1, key: "old")
         var timer = Self.hourTimer(&keyspace)
@@ -352,7 +352,7 @@ import Testing
         #expect(try keyspace.restored().digest == keyspace.digest)
     }
 
-    @Test func `a command with a key has a binary form, and a damaged one is refused`() throws {
+    @Test func `a command with an idempotency key round-trips, and a malformed one is rejected`() throws {
         let command = Command(
             requestID: Self.id(1), time: WallTime(milliseconds: 5), operation: Self.put, principal: "p",
             idempotencyKey: IdempotencyKey(key: "k-1", fingerprint: .max))

@@ -48,7 +48,7 @@ extension GuardedStore {
 
 @Suite struct `Lease owners` {
     @Test(arguments: ["leases", "leases:l-*"])
-    func `keep out a user that knows the id`(_ resource: String) throws {
+    func `another user cannot use a lease just by knowing its id`(_ resource: String) throws {
         var store = GuardedStore(level: .owners)
         let grants =
             [resource, "locks", "barriers"].map { grant(.acquire, to: $0) } + [grant(.write, to: "kv")]
@@ -75,7 +75,7 @@ extension GuardedStore {
         #expect(store.keyspace.coordination.count(RowKey(.leaseOwner)) == 0)
     }
 
-    @Test func `include whoever may acquire a lock, unless leases are denied`() throws {
+    @Test func `a user who may acquire a lock may own a lease, unless leases are denied`() throws {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.acquire, to: "locks:deploy")])
         let id = try store.grantLease(by: "ann")
@@ -88,7 +88,7 @@ extension GuardedStore {
         #expect(store.apply(.act(GrantLease(LeaseSettings(timeToLive: 9_000))), by: "ann").isDenied)
     }
 
-    @Test func `pass from a waiter to the lease of its lock`() throws {
+    @Test func `a waiter becomes the owner of the lease of the lock that it is granted`() throws {
         var store = GuardedStore(level: .owners)
         for user in ["ann", "bob"] { store.add(user, [grant(.acquire, to: "locks:deploy")]) }
         _ = store.apply(acquire(LockRequest(deploy)), by: "ann")
@@ -102,7 +102,7 @@ extension GuardedStore {
         #expect(rows.count(RowKey(.leaseOwner)) + rows.count(RowKey(.waiterOwner)) == 0)
     }
 
-    @Test func `share a lease through a grant that names it, but not what is under it`() throws {
+    @Test func `a grant that names a lease shares the lease, but not the locks held under it`() throws {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.acquire, to: "leases"), grant(.acquire, to: "locks")])
         store.add("bob", [grant(.acquire, to: "leases:team/*")])
@@ -119,7 +119,7 @@ extension GuardedStore {
         #expect(store.apply(revoke(id), by: "root").denial == nil)
     }
 
-    @Test func `of a key's own lease are those that may write the key`() throws {
+    @Test func `a key's private lease can be renewed only by users who may write the key`() throws {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.write, to: "kv:a")])
         store.add("bob", [grant(.write, to: "kv:b"), grant(.acquire, to: "leases:l-*")])
@@ -129,7 +129,7 @@ extension GuardedStore {
         #expect(store.apply(renew(id), by: "ann").denial == nil)
     }
 
-    @Test func `are not recorded below the level, and such a lease goes by its id`() throws {
+    @Test func `a lease granted below the owners format level has no owner and is authorized by id`() throws {
         var store = GuardedStore(level: .users)
         store.add("ann", [grant(.acquire, to: "leases:l-*"), grant(.acquire, to: "locks")])
         store.add("bob", [grant(.acquire, to: "leases:l-*")])
@@ -146,7 +146,7 @@ extension GuardedStore {
 }
 
 @Suite struct `Derived tokens` {
-    @Test func `keep the denials of their user, for writes from the level on`() {
+    @Test func `a token keeps its user's deny grants, for writes from the owners format level on`() {
         var store = GuardedStore(level: .users)
         store.add("limits", [grant(.read, .write, to: "kv:secret", deny: true)])
         store.add("ann", [grant(.read, .write, to: "kv")])
@@ -159,7 +159,9 @@ extension GuardedStore {
         #expect(store.apply(write, by: "ann:t1").isDenied)
     }
 
-    @Test(arguments: [false, true]) func `end with their login`(byPassword: Bool) throws {
+    @Test(arguments: [false, true]) func `derived tokens are revoked with their login token`(byPassword: Bool)
+        throws
+    {
         var store = GuardedStore(level: .owners)
         store.add("ann", [])
         _ = store.makeToken("login", for: "ann", by: "ann") { ($0.isLogin, $0.timeToLive) = (true, 9_000) }
@@ -177,7 +179,7 @@ extension GuardedStore {
         #expect(store.keyspace.coordination.count(RowKey(.tokenParent)) == 0)
     }
 
-    @Test func `of an administrator inherit the limits of their creator, unless they are for another user`() {
+    @Test func `an admin's token inherits its creator's limits unless it is for another user`() {
         var store = GuardedStore(level: .owners)
         store.add("ann", [])
         _ = store.makeToken("t1", for: "root", by: "root") {
@@ -193,7 +195,7 @@ extension GuardedStore {
         #expect(store.keyspace.access.tokens.keys.sorted() == ["issued", "t0"])
     }
 
-    @Test func `outlive a token without an expiry, so that it can be replaced`() {
+    @Test func `a token survives revocation of its non-expiring creator, which allows rotation`() {
         var store = GuardedStore(level: .owners)
         _ = store.makeToken("t1", for: "root", by: "root:t0")
         #expect(store.apply(.act(RevokeToken { $0.id = "t0" }), by: "root:t1").denial == nil)
@@ -209,13 +211,15 @@ extension GuardedStore {
     }
 
     @Test(arguments: [(FormatLevel.users, 1), (.owners, 2)])
-    func `do not deduplicate a task of another kind`(_ level: FormatLevel, _ count: Int) {
+    func `from the owners format level on, a dedupe id does not match a task of another kind`(
+        _ level: FormatLevel, _ count: Int
+    ) {
         var store = GuardedStore(level: level)
         for kind in ["a", "b", "a", "b"] { _ = store.apply(add(kind), by: "root") }
         #expect(store.keyspace.tasks(limit: 9).tasks.count == count)
     }
 
-    @Test func `give no access to a task, and no denial names its kind`() throws {
+    @Test func `knowing a task id grants no access, and the denial does not reveal the task's kind`() throws {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.write, .acquire, to: "tasks:own")])
         _ = store.apply(add("secret"), by: "root")
@@ -228,7 +232,7 @@ extension GuardedStore {
         #expect(store.apply(cancel, by: "ann").denial == .denied(user: "ann", .write, .tasks, name: []))
     }
 
-    @Test func `stay denied under an equivalent spelling`() {
+    @Test func `a deny grant also matches a canonically equivalent Unicode name`() {
         var store = GuardedStore(level: .owners)
         store.add("ann", [grant(.watch, to: "events"), grant(.read, to: "events:Keys", deny: true)])
         let ann = store.keyspace.authorizer(Principal("ann"))
@@ -236,7 +240,7 @@ extension GuardedStore {
         #expect(ann.rejection(of: [RequiredPermission(.watch, .events, "keys")]) == nil)
     }
 
-    @Test func `give no access to a request`() {
+    @Test func `knowing another user's request id does not allow reading or cancelling the request`() {
         var store = GuardedStore(level: .owners)
         for user in ["ann", "bob"] { store.add(user, []) }
         let ann = ResolvedPrincipal(

@@ -20,7 +20,7 @@ extension TimedStore {
 }
 
 @Suite struct ParticipantTests {
-    @Test func `a participant is known at its home until its lease ends`() throws {
+    @Test func `a participant stays registered at its home node until its lease expires`() throws {
         var store = TimedStore()
         let first = store.enter("a")
         let registered = try #require(first)
@@ -39,7 +39,7 @@ extension TimedStore {
         #expect(store.keyspace.lease(registered.participant.lease) == nil)
     }
 
-    @Test func `it moves when it is to, and goes with its lease`() {
+    @Test func `a participant can move to another node, and removing it revokes its lease`() {
         var store = TimedStore()
         let first = store.enter("a")
         store.changed = []
@@ -65,7 +65,7 @@ extension TimedStore {
         #expect(RowKey(.participant, "a").participant == "a" && RowKey(.worker, "a").participant == nil)
     }
 
-    @Test func `what is not well formed is refused`() throws {
+    @Test func `malformed participant commands are rejected`() throws {
         for command: any ParticipantAction in [
             RegisterParticipant(name: "", home: "n1", moves: false, timeToLive: 1),
             RegisterParticipant(name: "a", home: "", moves: false, timeToLive: 1),

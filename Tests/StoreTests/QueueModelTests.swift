@@ -310,7 +310,9 @@ private struct QueueTrial {
 }
 
 @Suite struct QueueModelTests {
-    @Test(arguments: 1...5) func `queues agree with lists that are searched`(seed: UInt64) throws {
+    @Test(arguments: 1...5) func `queues match a list-based model under random operations`(seed: UInt64)
+        throws
+    {
         var trial = QueueTrial(seed: seed)
         for step in 0..<1500 {
             trial.step()

@@ -9,7 +9,7 @@ import Testing
         return rejection
     }
 
-    @Test func `messages come in the order of the log, each to one receiver`() {
+    @Test func `messages are delivered in log order, each to one receiver`() {
         var store = TimedStore()
         for text in ["a", "b", "c"] { store.enqueue("mail", text) }
         #expect(store.counts("mail") == "3/0/0")
@@ -27,7 +27,7 @@ import Testing
         #expect(store.counts("mail") == "0/2/0")
     }
 
-    @Test func `what is not acknowledged in time comes again in its place, and the old receipt is void`() {
+    @Test func `an unacknowledged message is redelivered in order, and its old receipt expires`() {
         var store = TimedStore()
         for text in ["a", "b"] { store.enqueue("mail", text) }
         let first = store.receive("mail", visibility: 500)
@@ -50,7 +50,7 @@ import Testing
         #expect(store.counts("mail") == "0/2/0")
     }
 
-    @Test func `visibility can be extended, and a message given back with a delay`() {
+    @Test func `visibility can be extended, and a message can be requeued with a delay`() {
         var store = TimedStore()
         store.enqueue("mail", "a")
         let receipt = store.receive("mail", visibility: 500)[0].receipt!
@@ -68,7 +68,7 @@ import Testing
         #expect(store.receive("mail").map(\.attempt) == [2])
     }
 
-    @Test func `after the last attempt a message goes to the dead letters, or is dropped and counted`() {
+    @Test func `after its last attempt a message is dead-lettered, or dropped and counted`() {
         var store = TimedStore()
         store.queue(.configure("mail", QueueSettings(maximumAttempts: 2, deadLetter: "dead")))
         _ = store.enqueue("mail", NewMessage(body: [1], priority: 3, timeToLive: 60_000))
@@ -88,7 +88,7 @@ import Testing
         #expect(store.counts("mail") == "0/0/0" && store.keyspace.queue("mail")?.dropped == 1)
     }
 
-    @Test func `priorities come first, and in order within`() {
+    @Test func `a priority queue delivers by priority, then in FIFO order`() {
         var store = TimedStore()
         store.queue(.configure("jobs", QueueSettings(order: .priority)))
         for (text, priority) in [("a", 0), ("b", 9), ("c", 0), ("d", 9), ("e", 255)] {
@@ -102,7 +102,7 @@ import Testing
         #expect(rejection(store.queue(change)) == nil)
     }
 
-    @Test func `a dedupe id is enqueued once, as long as it is among those that are remembered`() {
+    @Test func `a message with a remembered dedupe id is not enqueued again`() {
         var store = TimedStore()
         let message = NewMessage(body: [1], dedupe: "id-1")
         let first = store.enqueue("mail", message)
@@ -117,7 +117,7 @@ import Testing
         #expect(store.enqueue("mail", message) != first && store.counts("mail") == "1/0/0")
     }
 
-    @Test func `the memory of dedupe ids is bounded, the newest are kept`() {
+    @Test func `the number of dedupe ids is bounded, and the oldest are evicted`() {
         var store = TimedStore()
         store.queue(.configure("mail", QueueSettings()))
         let first = store.enqueue("mail", NewMessage(body: [], dedupe: "first"))
@@ -134,7 +134,7 @@ import Testing
         #expect(store.counts("mail") == "3/0/0")
     }
 
-    @Test func `delay, time to live and the greatest length are kept to`() {
+    @Test func `a message's delay and TTL and the queue's maximum length are enforced`() {
         var store = TimedStore()
         store.queue(.configure("mail", QueueSettings(maximumLength: 2)))
         _ = store.enqueue("mail", NewMessage(body: [1], delay: 300, timeToLive: 1000))
@@ -150,7 +150,7 @@ import Testing
         #expect(store.deadlines.isEmpty)
     }
 
-    @Test func `old messages are dropped within a sixteenth of the retention, however many they are`() {
+    @Test func `any number of messages is dropped within a sixteenth of the retention after expiry`() {
         var store = TimedStore()
         store.queue(.configure("mail", QueueSettings(retention: 16_000)))
         store.enqueue("mail", "a")
@@ -172,7 +172,7 @@ import Testing
         #expect(store.keyspace.coordination.count == 2)
     }
 
-    @Test func `purging and deleting take effect at once, and remove rows little by little`() {
+    @Test func `purge and delete take effect at once and remove rows incrementally`() {
         var store = TimedStore()
         for number in 0..<700 {
             _ = store.enqueue("mail", NewMessage(body: [1], timeToLive: 50_000, dedupe: "\(number)"))
@@ -193,7 +193,7 @@ import Testing
         #expect(store.deadlines.isEmpty)
     }
 
-    @Test func `what a request has received comes back untouched if its client is gone`() {
+    @Test func `abandoning a receive requeues its messages without counting an attempt`() {
         var store = TimedStore()
         for text in ["a", "b", "c"] { store.enqueue("mail", text) }
         let request = store.nextRequest()
@@ -206,7 +206,7 @@ import Testing
         #expect(again.map(\.text) == ["b", "c"] && again.map(\.attempt) == [1, 1])
     }
 
-    @Test func `many bytes are received in several commands`() {
+    @Test func `a receive is limited in bytes, so large messages take several commands`() {
         var store = TimedStore()
         let body = [UInt8](repeating: 7, count: Limits.messageBytes)
         for _ in 0..<6 { _ = store.enqueue("mail", NewMessage(body: body)) }
@@ -215,7 +215,7 @@ import Testing
         #expect(store.receive("mail", 6).count == 2)
     }
 
-    @Test func `a transaction acknowledges, writes and enqueues together or not at all`() throws {
+    @Test func `a transaction acknowledges, writes and enqueues atomically`() throws {
         var store = TimedStore()
         store.queue(.configure("out", QueueSettings(maximumLength: 2)))
         store.enqueue("in", "job")
@@ -255,7 +255,7 @@ import Testing
         #expect(try Command(decoding: command.encode()) == command)
     }
 
-    @Test func `what is not there is named`() {
+    @Test func `commands on a missing queue fail with notFound, and malformed receipts do not parse`() {
         var store = TimedStore()
         let receipt = Receipt(message: 1, number: 2)
         for command in [
@@ -271,7 +271,7 @@ import Testing
         }
     }
 
-    @Test func `commands keep their binary form, and hostile bytes are refused`() throws {
+    @Test func `queue commands round-trip through their encoding, and malformed bytes are rejected`() throws {
         let receipt = Receipt(message: 5, number: 1 << 60)
         let commands: [CoordinationCommand] = [
             .queue(

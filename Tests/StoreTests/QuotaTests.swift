@@ -25,7 +25,7 @@ import Testing
             returnPrevious: false)
     }
 
-    @Test func `take what fits, and say what does not`() {
+    @Test func `a write within the quota is accepted, and one over it is rejected with the usage`() {
         var store = store(("a/", 20))
         #expect(store.apply(put("a/1", 10)).denial == nil)
         #expect(store.apply(put("a/2", 5)).denial == .overQuota(prefix: "a/", maximum: 20, used: 13))
@@ -38,7 +38,7 @@ import Testing
         #expect(store.keyspace.quotas.first?.used == 0)
     }
 
-    @Test func `come after conditions`() {
+    @Test func `preconditions are checked before quotas`() {
         var store = store(("a", 5))
         #expect(store.apply(put("a", 4)).denial == nil)
         guard case .rejected(.preconditionFailed) = store.apply(put("a", 9, .absent)) else {
@@ -48,7 +48,7 @@ import Testing
         #expect(store.apply(put("a", 9, .exists)).denial != nil)
     }
 
-    @Test func `count a transaction as a whole, and what it deletes`() {
+    @Test func `a quota applies to a transaction's net change, including its deletes`() {
         var store = store(("a", 10))
         #expect(store.apply(put("a1", 8)).denial == nil)
         let move = Transaction(then: [
@@ -65,7 +65,7 @@ import Testing
         #expect(store.keyspace.count == 1)
     }
 
-    @Test func `are not remembered as the outcome of a request that may come again`() {
+    @Test func `a quota rejection is not stored under the idempotency key`() {
         var store = store(("a", 5))
         let once = IdempotencyKey(key: "k", fingerprint: 1)
         #expect(store.apply(put("a", 9), once: once).denial != nil)
@@ -73,7 +73,7 @@ import Testing
         #expect(store.apply(put("a", 9), once: once).denial == nil)
     }
 
-    @Test func `are an administrator's to set, and few`() {
+    @Test func `setting a quota requires authentication, and the number of quotas is limited`() {
         var store = store()
         let quota = Store.Operation.act(PutQuota { $0.quota = Quota { $0.prefix = "a" } })
         #expect(store.apply(quota).denial == .unknownPrincipal)
@@ -86,7 +86,7 @@ import Testing
     }
 
     /// After any operation, the recorded usage is exact, and no write takes a prefix over its quota.
-    @Test func `hold through any writes, and after a checkpoint`() throws {
+    @Test func `quota usage stays exact and within limits under random writes`() throws {
         var random = SeededRandom(seed: 7)
         var store = store(("a", 60), ("ab", 25), ("b", 0))
         func key() -> String { ["a", "ab", "abc", "ac", "b", "ä"][Int(random.next(below: 6))] }

@@ -35,7 +35,7 @@ struct RewindTimeTests {
         }
     }
 
-    @Test func `changes from the future are moved to where they belong, and others follow`() throws {
+    @Test func `rewinding time moves future change timestamps back and keeps them sorted`() throws {
         var store = Store()
         for second in [0.0, 10, 7_220, 7_230.5] { store.put(at: second) }
         let copy = store
@@ -53,7 +53,7 @@ struct RewindTimeTests {
         #expect(try store.keyspace.restored().digest == store.keyspace.digest)
     }
 
-    @Test func `another leader's word does nothing, nor does one that the log's time is behind`() {
+    @Test func `a rewind from another term or to a time after the log time rewinds nothing`() {
         var store = Store()
         store.put(at: 7_200)
         store.rewindTime(to: 1, term: Term(2))
@@ -63,7 +63,7 @@ struct RewindTimeTests {
         #expect(store.keyspace.lastTime.milliseconds == Self.start.milliseconds + 7_300_000)
     }
 
-    @Test func `schedules are due in time again, and none does twice what it did too early`() throws {
+    @Test func `after a rewind, schedules fire on time and do not repeat a run that fired early`() throws {
         var store = Store()
         for (name, times) in [("often", "* * * * *"), ("daily", "0 15 * * *"), ("late", "0 20 * * *")] {
             let plan = SchedulePlan(try Cron(times), NewTask(kind: name))
@@ -83,7 +83,7 @@ struct RewindTimeTests {
         #expect(last.time.milliseconds == Self.start.milliseconds + 5_000)
     }
 
-    @Test func `a task from the future does not stand behind those that come until then`() {
+    @Test func `after a rewind, a task added with a future timestamp stays ahead of newer tasks`() {
         var store = Store()
         store.apply(.act(AddTask(NewTask(kind: "early"))), at: 7_200)
         store.rewindTime(to: 1)

@@ -26,7 +26,7 @@ import Testing
 
     private let minute: Int64 = 60_000
 
-    @Test func `a task is added at each time, also after a restart`() throws {
+    @Test func `a schedule adds a task at each scheduled time, also after a restart`() throws {
         var store = store(at: "2026-12-18 10:03:20")
         let created = store.task(PutSchedule("s", try plan("*/5 * * * *")))
         guard case .coordinated(.task(.scheduled(let schedule, isNew: true))) = created else {
@@ -49,7 +49,7 @@ import Testing
         #expect(times(store).count == 3 && store.deadlines.isEmpty)
     }
 
-    @Test func `a clock that is set back repeats nothing, one that is set forward makes up for one`() throws {
+    @Test func `a backward clock jump repeats no run, and a forward jump catches up with one run`() throws {
         var store = store(at: "2026-12-18 10:03:20")
         store.task(PutSchedule("s", try plan("*/5 * * * *")))
         store.advance(2 * minute)
@@ -63,7 +63,7 @@ import Testing
         #expect(times(store) == ["10:05:00", "10:10:00", "13:15:00"])
     }
 
-    @Test func `while the clock stands still it is looked at now and then`() throws {
+    @Test func `while log time is paused, a schedule polls the clock at a bounded rate`() throws {
         var store = store(at: "2026-12-18 10:04:59")
         store.task(PutSchedule("s", try plan("5 10 * * *")))
         store.advance(990)
@@ -76,7 +76,7 @@ import Testing
         #expect(times(store).count == 1)
     }
 
-    @Test func `of what was missed while all nodes were down the latest counts`() throws {
+    @Test func `only one of the runs missed during cluster downtime is made up`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         store.task(PutSchedule("s", try plan("* * * * *")))
         store.task(PutSchedule("rare", try plan("0 12 1 1 *", "r")))
@@ -86,7 +86,7 @@ import Testing
         #expect(times(store, "r").isEmpty)
     }
 
-    @Test func `with skip there is no second task while the last one is not finished`() throws {
+    @Test func `with skipsOverlap no task is added while the previous one is unfinished`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         store.task(PutSchedule("s", try plan("* * * * *", skipsOverlap: true)))
         store.advance(3 * minute)
@@ -97,7 +97,7 @@ import Testing
         #expect(times(store) == ["10:01:00", "10:04:00"])
     }
 
-    @Test func `a change keeps the next time if the times stay, and misses nothing`() throws {
+    @Test func `updating a schedule keeps its due run if the cron expression is unchanged`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         store.task(PutSchedule("s", try plan("* * * * *")))
         // The schedule is due, but its timer has not fired yet.
@@ -114,7 +114,7 @@ import Testing
         #expect(page.map(\.name) == ["s"] && store.keyspace.schedules(after: "s", limit: 5).isEmpty)
     }
 
-    @Test func `many that are due at once all add their tasks`() throws {
+    @Test func `many schedules that are due at once all add their tasks`() throws {
         var store = store(at: "2026-12-18 10:00:30")
         for number in 0..<200 { store.task(PutSchedule("s\(number)", try plan("@hourly"))) }
         store.advance(60 * minute)
@@ -123,7 +123,7 @@ import Testing
         #expect(isSame)
     }
 
-    @Test func `commands are the same after they were written and read, and nonsense is refused`() throws {
+    @Test func `schedule commands round-trip through their encoding, and invalid ones are rejected`() throws {
         var late = try plan("* * * * *")
         late.task.start = .at(WallTime(milliseconds: 5))
         var long = try plan("* * * * *")

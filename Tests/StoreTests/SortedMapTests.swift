@@ -155,7 +155,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     }
 
     @Test(arguments: [(2, 4, 1), (3, 5, 2), (8, 8, 3), (64, 64, 4)])
-    func `a map agrees with a sorted array while copies are held`(leaf: Int, inner: Int, seed: Int) {
+    func `a map matches a reference model while copies of it are held`(leaf: Int, inner: Int, seed: Int) {
         var random = TestRandom(seed: UInt64(seed))
         var map = SortedMap<ByWord>(leafCapacity: leaf, innerCapacity: inner)
         var model: [[UInt8]: Int] = [:]
@@ -188,7 +188,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     }
 
     @Test(arguments: [(2, 4), (3, 4), (5, 4), (64, 64)])
-    func `taking out a range leaves what stands beside it`(leaf: Int, inner: Int) {
+    func `removing a range leaves the other elements and copies intact`(leaf: Int, inner: Int) {
         let keys: [[UInt8]] = (0..<300).map { (number: Int) -> [UInt8] in
             Array("key".utf8) + [UInt8(number / 256), UInt8(number % 256)]
         }
@@ -208,7 +208,9 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     }
 
     @Test(arguments: [2, 3, 5, 64], [1, 5, 9, 10])
-    func `elements found in a row and taken out together leave the others`(capacity: Int, tenths: UInt64) {
+    func `bulk removal of elements found with a cursor leaves the others intact`(
+        capacity: Int, tenths: UInt64
+    ) {
         let keys = (0..<600).map { [UInt8(ascii: "k"), UInt8($0 / 256), UInt8($0 % 256)] }
         var full = SortedMap<ByWord>(leafCapacity: capacity, innerCapacity: max(4, capacity))
         for key in keys { full.insert(Word(key)) }
@@ -227,7 +229,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
     }
 
     @Test(arguments: [2, 3, 5, 64], [1, 2, 3, 7])
-    func `elements put in together stand where they would one by one`(capacity: Int, step: Int) {
+    func `bulk insertion gives the same order as inserting one by one`(capacity: Int, step: Int) {
         let keys = (0..<600).map { [UInt8(ascii: "k"), UInt8($0 / 256), UInt8($0 % 256)] }
         let late = keys.indices.filter { $0 % step == 0 && !(200..<300).contains($0) }
         var map = SortedMap<ByWord>(leafCapacity: capacity, innerCapacity: max(4, capacity))
@@ -255,7 +257,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         #expect(map.check() == nil)
     }
 
-    @Test func `a bulk build refuses what is out of order`() {
+    @Test func `a bulk build rejects out-of-order and duplicate keys`() {
         var builder = SortedMap<ByWord>.Builder()
         let results = [[1], [2], [2], [1], [3]].map { builder.append(Word($0)) }
         #expect(results == [true, true, false, false, true])
@@ -270,7 +272,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
         #expect(leaf.count == 8)
     }
 
-    @Test func `the first slot that is not below a prefix is found in every part of a node`() {
+    @Test func `firstSlot finds the lower bound of a prefix in any slot range of a node`() {
         var random = TestRandom(seed: 9)
         for count in 0...64 {
             let node = TreeNode.make(isLeaf: true, capacity: 64)
@@ -292,7 +294,7 @@ func forEachPermutation(_ elements: [Int], _ body: ([Int]) -> Void) {
 
     /// Without the first key, the common prefix would be stripped.
     @Test(arguments: [[], [0], [255]] as [[UInt8]])
-    func `keys whose prefixes are equal, and the greatest there are, are told apart`(first: [UInt8]) {
+    func `keys with equal, maximal prefixes are distinguished`(first: [UInt8]) {
         var map = SortedMap<ByWord>(leafCapacity: 16, innerCapacity: 4)
         let keys = [first] + (0..<120).map { [UInt8](repeating: 255, count: 8 + $0 / 40) + [UInt8($0)] }
         for step in keys.indices { map.insert(Word(keys[step * 50 % keys.count])) }

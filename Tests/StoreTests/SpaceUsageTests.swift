@@ -20,14 +20,15 @@ import Testing
         (.act(RevokeLease(id: "a")), false), (.coordinate(.queue(.purge("q"))), false),
         (.fenced([Fence(LockID(.lock, "l"), token: 1)], .deleteRange(.all)), false),
     ])
-    func `what frees room or keeps something alive needs none`(_ operation: Operation, _ consumesSpace: Bool)
-    {
+    func `operations that free space or renew something do not count as consuming space`(
+        _ operation: Operation, _ consumesSpace: Bool
+    ) {
         #expect(operation.consumesSpace == consumesSpace)
         let command = Command(requestID: .none, time: WallTime(milliseconds: 1), operation: operation)
         #expect(Command.consumesSpace(encoded: command.encode()) == consumesSpace)
     }
 
-    @Test func `commands that do nothing free what was compacted, and change nothing else`() {
+    @Test func `no-op commands free compacted history and change nothing else`() {
         var keyspace = Keyspace()
         for number in 0..<100 { keyspace.put("k\(number)", "value") }
         keyspace.apply(.deleteRange(.all))
@@ -45,7 +46,7 @@ import Testing
         #expect(keyspace.revision == revision && keyspace.compactRevision == revision)
     }
 
-    @Test func `history that has grown too old is to be freed`() {
+    @Test func `history older than the maximum age is reported as ready to free`() {
         var limits = Limits()
         limits.minimumRevisions = 1
         var keyspace = Keyspace(limits: limits)

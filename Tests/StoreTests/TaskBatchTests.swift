@@ -21,7 +21,7 @@ import Testing
         }
     }
 
-    @Test func `tasks may come after each other in any order of the list`() throws {
+    @Test func `tasks in a batch may depend on earlier or later tasks of the batch`() throws {
         var store = TimedStore()
         // The first task depends on the third, and the third on the second.
         let ids = added(store.task(AddTaskBatch(try batch([2], [], [1], [])))).map(\.id)
@@ -35,7 +35,7 @@ import Testing
         #expect(finish(&store) == [ids[0]])
     }
 
-    @Test func `a circle is told in its order`() {
+    @Test func `a dependency cycle is reported with its indices in order`() {
         func circle(_ after: [Int]...) -> [Int]? {
             let items = after.map { TaskBatch.Item(NewTask(kind: "k"), after: $0) }
             do throws(TaskBatch.DependencyCycle) { _ = try TaskBatch(items) } catch { return error.indices }
@@ -48,7 +48,7 @@ import Testing
         #expect(circle([1, 2], [3], [3], []) == nil)
     }
 
-    @Test func `nothing is added if something speaks against one`() throws {
+    @Test func `no task of a batch is added if one of them is rejected`() throws {
         var store = TimedStore()
         let old = store.add()
         let before = store.keyspace.digest
@@ -69,7 +69,7 @@ import Testing
         #expect(added(store.task(AddTaskBatch(try TaskBatch(items)))).count == 1)
     }
 
-    @Test func `a task that is known by its dedupe id is waited for like the others`() throws {
+    @Test func `a dependency on a deduplicated task resolves to the existing task`() throws {
         var store = TimedStore()
         let old = store.add { $0.dedupe = "d" }
         var same = NewTask(kind: "k")
@@ -84,7 +84,7 @@ import Testing
         #expect(toRemove.map(\.state) == [.failed, .cancelled, .cancelled])
     }
 
-    @Test func `a thousand tasks, one after the other`() throws {
+    @Test func `a chain of 1,000 tasks runs in order, and a cancellation fails the rest`() throws {
         var store = TimedStore()
         let items = (0..<Limits.taskBatch).map { index in
             TaskBatch.Item(NewTask(kind: "k"), after: index == 0 ? [] : [index - 1])
@@ -96,7 +96,7 @@ import Testing
         #expect(store.state(ids[999]) == .failed)
     }
 
-    @Test func `lists are the same after they were written and read, and nonsense is refused`() throws {
+    @Test func `task batches round-trip through their encoding, and invalid ones are rejected`() throws {
         var full = NewTask(kind: "k", payload: [1])
         full.after = [TaskID(4)]
         let list = try TaskBatch([.init(full, after: [1]), .init(NewTask(kind: "j"))])

@@ -358,7 +358,9 @@ private struct TaskTrial {
 }
 
 @Suite struct TaskModelTests {
-    @Test(arguments: 1...5) func `tasks agree with a dictionary that is searched`(seed: UInt64) throws {
+    @Test(arguments: 1...5) func `tasks match a dictionary-based model under random operations`(seed: UInt64)
+        throws
+    {
         var trial = TaskTrial(seed: seed)
         for step in 0..<1_500 {
             trial.step()

@@ -39,7 +39,7 @@ extension TimedStore {
         return rejection
     }
 
-    @Test func `the older of two tasks comes first, the more urgent before both, each to one worker`() {
+    @Test func `tasks are claimed by priority, then by age, each by one worker`() {
         var store = TimedStore()
         let (a, b) = (store.add(), store.add())
         let urgent = store.add { $0.priority = 9 }
@@ -55,7 +55,7 @@ extension TimedStore {
         #expect(store.keyspace.taskCounts[.completed] == 1 && store.keyspace.taskCounts[.claimed] == 2)
     }
 
-    @Test func `only the present claim counts, and the same completion again is answered the same`() {
+    @Test func `only the current claim's token is accepted, and completion is idempotent`() {
         var store = TimedStore()
         let id = store.add { $0.timeout = 500 }
         let old = store.claim()[0].token
@@ -88,7 +88,7 @@ extension TimedStore {
         #expect(store.claim().isEmpty, "what is finished is never handed out again")
     }
 
-    @Test func `signs of life begin the time anew, and progress is kept until the end`() {
+    @Test func `heartbeats and progress reports extend a claim, and progress is kept until the end`() {
         var store = TimedStore()
         let id = store.add { $0.timeout = 1_000 }
         let token = store.claim()[0].token
@@ -107,7 +107,7 @@ extension TimedStore {
         #expect(store.keyspace.progress(of: id) == nil && store.keyspace.payload(of: id).isEmpty)
     }
 
-    @Test func `failed attempts are tried again later and later, and the last one makes a dead letter`() {
+    @Test func `failed attempts are retried with backoff, and the last one dead-letters the task`() {
         var store = TimedStore()
         let id = store.add { $0.maximumAttempts = 3 }
         for (attempt, delay) in [(1, 1_000), (2, 2_000)] as [(UInt32, Int64)] {
@@ -131,7 +131,7 @@ extension TimedStore {
         #expect(Limits.retryDelay(after: 1_000) == 300_000)
     }
 
-    @Test func `the deadline takes a task back as often as it may be tried`() {
+    @Test func `a timed-out claim is retried until the attempt limit, then the task fails`() {
         var store = TimedStore()
         let id = store.add {
             $0.maximumAttempts = 2
@@ -144,7 +144,7 @@ extension TimedStore {
         #expect(store.keyspace.task(id)?.status == .failed(.timedOut) && store.claim().isEmpty)
     }
 
-    @Test func `what is given back, or was never heard of, does not count as an attempt`() {
+    @Test func `a released or abandoned claim does not count as an attempt`() {
         var store = TimedStore()
         let id = store.add { $0.maximumAttempts = 1 }
         let late = store.add()
@@ -156,7 +156,7 @@ extension TimedStore {
         #expect(store.claim()[0].attempt == 1)
     }
 
-    @Test func `a task comes after others, and fails with them, however many`() {
+    @Test func `a task waits for all its dependencies and fails if one of them fails`() {
         var store = TimedStore()
         let (a, b) = (store.add("a"), store.add("a"))
         let both = store.add("b") { $0.after = [a, b] }
@@ -186,7 +186,7 @@ extension TimedStore {
         #expect(rejection(store.task(AddTask(lost))) == .unknownDependency(TaskID(999)))
     }
 
-    @Test func `a thousand tasks that come after one are told in pieces`() throws {
+    @Test func `over a thousand dependents of one task are updated in batches`() throws {
         for succeeded in [true, false] {
             var store = TimedStore()
             let root = store.add()
@@ -206,7 +206,7 @@ extension TimedStore {
         }
     }
 
-    @Test func `a worker has no more than its capacity, and its tasks go back when its lease ends`() {
+    @Test func `a worker claims up to its capacity, and its tasks are requeued when its lease ends`() {
         var store = TimedStore()
         let registered = store.register("w", capacity: 2)
         guard case .coordinated(.task(.registered(let worker, isNew: true))) = registered else {
@@ -238,7 +238,7 @@ extension TimedStore {
         #expect(rejection(store.task(RemoveWorker(worker: "w"))) == .workerNotFound("w"))
     }
 
-    @Test func `a worker gets only what it has the labels for`() {
+    @Test func `a worker claims only tasks whose labels it has`() {
         var store = TimedStore()
         let both = store.add { $0.labels = ["gpu", "ssd"] }
         let gpu = store.add { $0.labels = ["gpu"] }
@@ -250,7 +250,7 @@ extension TimedStore {
         #expect(store.claim("big", ["j", "k"], 5).map(\.id) == [both, gpu])
     }
 
-    @Test func `a task of the same dedupe id is the same as long as it is kept`() {
+    @Test func `a dedupe id returns the existing task for as long as that task is retained`() {
         var store = TimedStore()
         let id = store.add { $0.dedupe = "x\u{0}" }
         var same = NewTask(kind: "other")
@@ -266,7 +266,7 @@ extension TimedStore {
         #expect(store.state(id) == .absent && store.add { $0.dedupe = "x\u{0}" } != id)
     }
 
-    @Test func `finished tasks are forgotten, the oldest first, when they have too many bytes`() throws {
+    @Test func `finished tasks over the byte limit are evicted, oldest first`() throws {
         var store = TimedStore()
         let count = Limits.finishedTaskBytes / Limits.taskPayloadBytes
         let payload = [UInt8](repeating: 1, count: Limits.taskPayloadBytes)
@@ -282,7 +282,7 @@ extension TimedStore {
         #expect(store.keyspace.coordination.byteCount == 0 && store.deadlines.isEmpty)
     }
 
-    @Test func `kinds and labels, times and lists have bounds`() {
+    @Test func `task lanes, start times and listings are bounded`() {
         var store = TimedStore()
         for number in 0..<Limits.taskLanes { _ = store.add("kind\(number)") }
         #expect(
@@ -300,7 +300,7 @@ extension TimedStore {
         #expect(ahead.tasks[0].id.number > page.tasks[2].id.number)
     }
 
-    @Test func `commands are the same after they were written and read, and nonsense is refused`() {
+    @Test func `task commands round-trip through their encoding, and invalid ones are rejected`() {
         var full = NewTask(kind: "k", payload: [1])
         (full.labels, full.after, full.dedupe) = (["a", "b"], [TaskID(1), TaskID(9)], "d")
         full.start = .at(WallTime(milliseconds: 5))
@@ -337,7 +337,7 @@ extension TimedStore {
         }
     }
 
-    @Test func `each step is told, and is one of the specification`() {
+    @Test func `each task transition is reported with its cause and worker`() {
         var store = TimedStore()
         let id = store.add()
         store.task(ReleaseTask(id, token: store.claim()[0].token))

@@ -40,7 +40,8 @@ private struct Times {
     }
 
     @Test(arguments: 1...4)
-    func `an instant is the last revision that is not after it, or is refused`(seed: UInt64) throws {
+    func `a time resolves to the last revision not after it, or is rejected if compacted`(seed: UInt64) throws
+    {
         var refusals = 0
         try Self.run(seed: seed) { keyspace, times, _ in
             let last = keyspace.lastTime.milliseconds
@@ -68,7 +69,7 @@ private struct Times {
         #expect(refusals > 0)
     }
 
-    @Test func `a checkpoint keeps the times`() throws {
+    @Test func `a checkpoint preserves revision timestamps`() throws {
         var count = 0
         try Self.run(seed: 9, steps: 120) { keyspace, _, _ in
             let restored = try keyspace.restored()
@@ -82,7 +83,7 @@ private struct Times {
         #expect(count > 100)
     }
 
-    @Test func `before the first change there is the empty store, until something is compacted`() {
+    @Test func `a time before the first change resolves to the empty store until a compaction`() {
         var keyspace = Keyspace()
         #expect(keyspace.revision(notAfter: WallTime(milliseconds: 5)) == Revision(1))
         keyspace.put("a", "1", time: 100)
@@ -98,7 +99,7 @@ private struct Times {
     // MARK: Differences
 
     @Test(arguments: 11...14)
-    func `a difference is what two reads differ in, by changes and by keys, in pages`(seed: UInt64) throws {
+    func `a paged diff matches two reads, whether computed from changes or from keys`(seed: UInt64) throws {
         var kinds: Set<Difference.Kind> = []
         try Self.run(seed: seed) { keyspace, _, random in
             let lowest = max(1, Int(keyspace.compactRevision.rawValue))
@@ -153,8 +154,7 @@ private struct Times {
         return "\(key): \(version(old)) > \(version(new))"
     }
 
-    @Test func `a key made and deleted in between is no difference, one written over and over is one`() throws
-    {
+    @Test func `a diff omits a key created and deleted in between, and lists a rewritten key once`() throws {
         var keyspace = Keyspace()
         keyspace.put("same", "x")
         let from = keyspace.revision
@@ -167,7 +167,7 @@ private struct Times {
         #expect(try keyspace.differences(in: .all, from: from, to: from).get().items.isEmpty)
     }
 
-    @Test func `a difference of compacted or future revisions is refused`() {
+    @Test func `a diff of compacted or future revisions is rejected`() {
         var keyspace = Keyspace()
         for _ in 0..<5 { keyspace.put("a", "x") }
         keyspace.apply(.compact(Revision(4)))
@@ -191,7 +191,7 @@ private struct Times {
         return keyspace.apply(.coordinate(.history(command)))
     }
 
-    @Test func `bounds that were chosen hold, outlast a checkpoint and count for the digest`() throws {
+    @Test func `configured history bounds are enforced, survive a checkpoint and affect the digest`() throws {
         var keyspace = Keyspace()
         for number in 0..<300 { keyspace.put("k\(number % 7)", "x", time: Int64(number)) }
         #expect(keyspace.compactRevision == .zero)
@@ -216,7 +216,7 @@ private struct Times {
         #expect(keyspace.revision - keyspace.compactRevision == 20)
     }
 
-    @Test func `at least more than at most is refused and changes nothing`() {
+    @Test func `history bounds with a minimum above the maximum are rejected and change nothing`() {
         var keyspace = Keyspace()
         let before = keyspace.historyBounds
         let outcome = set(&keyspace) { $0.maximumRevisions = 5000 }
@@ -224,7 +224,7 @@ private struct Times {
         #expect(keyspace.historyBounds == before)
     }
 
-    @Test func `a command out of bounds is malformed`() {
+    @Test func `a history command with an out-of-range value is malformed`() {
         var keyspace = Keyspace()
         #expect(set(&keyspace) { $0.maximumRevisions = 0 } == .rejected(.malformedCommand))
         #expect(set(&keyspace) { $0.maximumAge = -1 } == .rejected(.malformedCommand))

@@ -25,7 +25,7 @@ extension Transaction.Step {
         return outcome
     }
 
-    @Test func `writes share a revision, and their events are in the order of the keys`() throws {
+    @Test func `a transaction's writes share one revision, and their events are in key order`() throws {
         var keyspace = Self.store(["a": "10", "b": "0"])
         let outcome = keyspace.apply(
             .transaction(
@@ -57,7 +57,7 @@ extension Transaction.Step {
         #expect(try keyspace.restored().digest == keyspace.digest)
     }
 
-    @Test func `a transaction that changes nothing takes no revision`() {
+    @Test func `a transaction that changes nothing does not advance the revision`() {
         var keyspace = Self.store(["a": "1"])
         let outcome = keyspace.apply(
             .transaction(Transaction(then: [.get("a"), .delete("x"), .deleteRange(.prefix(bytes("y")))])))
@@ -68,7 +68,7 @@ extension Transaction.Step {
                 == .wrote(.deleted(count: 0, revision: Revision(2), previous: nil)))
     }
 
-    @Test func `conditions that fail are named, and without another branch nothing is done`() {
+    @Test func `failed conditions are reported, and without an else branch nothing is applied`() {
         var keyspace = Self.store(["a": "1", "p/1": "", "p/2": ""])
         let conditions: [Transaction.Condition] = [
             .revision(key: bytes("a"), .equal, 2),
@@ -101,7 +101,7 @@ extension Transaction.Step {
         (Transaction.Comparison.equal, "0 1 0"), (.notEqual, "1 0 1"), (.less, "1 0 0"), (.atMost, "1 1 0"),
         (.greater, "0 0 1"), (.atLeast, "0 1 1"),
     ])
-    func `comparisons compare what is there with what is given`(
+    func `conditions compare the stored value with the given operand`(
         comparison: Transaction.Comparison, holds: String
     ) {
         let keyspace = Self.store(["a": "m"])
@@ -122,7 +122,7 @@ extension Transaction.Step {
         #expect(text([.value(key: bytes("none"), comparison, [])]) == "0", "nothing has no value")
     }
 
-    @Test func `two steps that write a key are refused, unless only one can be carried out`() {
+    @Test func `two steps that write the same key are rejected unless they are mutually exclusive`() {
         var keyspace = Self.store(["a": "1"])
         func overlap(_ then: [Transaction.Step], _ otherwise: [Transaction.Step]? = nil) -> String? {
             let outcome = keyspace.apply(
@@ -146,7 +146,7 @@ extension Transaction.Step {
         #expect(overlap([.deleteRange(KeyRange(start: bytes("p"), end: bytes("p"))), .put("p", "")]) == nil)
     }
 
-    @Test func `a step that can't be carried out stops all of them`() {
+    @Test func `a failing step aborts the whole transaction`() {
         var keyspace = Self.store(["text": "x", "most": "\(Int64.max)"])
         let inner = Transaction.Step.transaction(
             Transaction(then: [.get("a"), .increment(key: bytes("most"), by: 1)]))
@@ -160,7 +160,7 @@ extension Transaction.Step {
         #expect(keyspace.text() == "most=\(Int64.max) text=x" && keyspace.revision == Revision(3))
     }
 
-    @Test func `what is read is bounded`() {
+    @Test func `a transaction that reads more than the read limit is rejected`() {
         var keyspace = Keyspace()
         let value = [UInt8](repeating: 7, count: 3 << 20)
         for key in ["a", "b", "c"] {
@@ -182,7 +182,7 @@ extension Transaction.Step {
         #expect(items.count == 2 && more)
     }
 
-    @Test func `what the binary form can't express is known before`() {
+    @Test func `isEncodable is false beyond the step, list and nesting limits`() {
         #expect(Transaction(then: Array(repeating: .get("a"), count: 128)).isEncodable)
         #expect(!Transaction(then: Array(repeating: .get("a"), count: 129)).isEncodable)
         #expect(!Transaction(then: [.list(.all, limit: 0)]).isEncodable)
@@ -306,7 +306,7 @@ extension Transaction.Step {
             otherwise: random.below(3) == 0 ? nil : steps())
     }
 
-    @Test(arguments: 1...4) func `transactions do what a plain model does`(seed: UInt64) throws {
+    @Test(arguments: 1...4) func `random transactions match a reference model`(seed: UInt64) throws {
         var random = TestRandom(seed: seed)
         var keyspace = Keyspace(limits: Limits(), leafCapacity: 3, innerCapacity: 4)
         var model = Model()

@@ -39,7 +39,7 @@ struct TransitionTests {
         store.keyspace.holders(of: lockID ?? lock, limit: 1).first?.token ?? 0
     }
 
-    @Test func `A lock from hand to hand`() {
+    @Test func `each transition of a lock passing between holders and waiters is reported`() {
         var store = TimedStore()
         for id in ["l", "m"] { store.apply(.act(GrantLease(LeaseSettings(id: id, timeToLive: 60_000)))) }
         #expect(steps(&store) == "lease l granted; lease m granted")
@@ -64,7 +64,7 @@ struct TransitionTests {
         #expect(steps(&store) == "e holding->outside takenAway with")
     }
 
-    @Test func `Leases end by time, by hand, or with what is under them`() {
+    @Test func `a lease's end is reported as a transition, on expiry and when it becomes unused`() {
         var store = TimedStore()
         store.apply(.act(GrantLease(LeaseSettings(id: "t", timeToLive: 1_000))))
         store.apply(.act(RenewLease(id: "t", timeToLive: nil)))
@@ -83,7 +83,7 @@ struct TransitionTests {
         #expect(steps(&store).hasSuffix("unused"))
     }
 
-    @Test func `A semaphore that is gone or too small sends those away who wait`() {
+    @Test func `shrinking a semaphore rejects waiters that need more permits than it has`() {
         var store = TimedStore()
         let semaphore = LockID(.semaphore, "s")
         store.apply(.act(PutSemaphore("s", permits: 2)))
@@ -95,7 +95,7 @@ struct TransitionTests {
         #expect(steps(&store) == "b waiting->outside refused")
     }
 
-    @Test func `Every step that is taken is stated, whatever is done`() {
+    @Test func `every transition taken under random operations is in the specification`() {
         var seen: Set<String> = []
         for seed in 1...20 as ClosedRange<UInt64> {
             var random = SeededRandom(seed: seed)

@@ -41,7 +41,7 @@ import Testing
         #expect(histogram.mean == 50.5)
     }
 
-    @Test func `buckets are contiguous and hold what belongs to them`() {
+    @Test func `buckets are contiguous and cover the whole UInt64 range`() {
         var before: UInt64?
         for bucket in 0..<(59 * 64) {
             let last = LatencyHistogram.upperBound(of: bucket)
@@ -52,13 +52,13 @@ import Testing
         #expect(before == .max)
     }
 
-    @Test func `an empty histogram says nothing`() {
+    @Test func `an empty histogram reports zero for quantiles and mean`() {
         let histogram = LatencyHistogram()
         #expect(histogram.quantile(0.5) == 0)
         #expect(histogram.mean == 0)
     }
 
-    @Test func `a merged histogram is that of all numbers`() {
+    @Test func `merging two histograms equals recording all values in one`() {
         var generator = SeededRandom(seed: 1)
         var (a, b, all) = (LatencyHistogram(), LatencyHistogram(), LatencyHistogram())
         for index in 0..<1000 {

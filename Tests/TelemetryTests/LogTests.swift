@@ -17,7 +17,7 @@ import Testing
                 == "2026-11-22T10:52:33.120Z info n1 became leader because=\"of votes\" empty=\"\" term=7")
     }
 
-    @Test func `a JSON line has the same as members`() {
+    @Test func `a JSON line has time, level, node, message and metadata as fields`() {
         #expect(
             line(.json, "became leader", ["term": "7", "node": "x"])
                 == #"{"time":"2026-11-22T10:52:33.120Z","level":"info","node":"n1","message":"became leader","meta_node":"x","term":"7"}"#
@@ -25,7 +25,7 @@ import Testing
     }
 
     @Test(arguments: LogFormat.allCases)
-    func `nothing that is logged can begin a line of its own or command a terminal`(format: LogFormat) {
+    func `logged text cannot inject newlines or terminal escape sequences`(format: LogFormat) {
         let hostile = "a\nb\r\u{1b}[31m\u{7f}\u{85}\u{2028}\"\\"
         let line = line(format, hostile, [hostile: .string(hostile)])
         #expect(
@@ -35,7 +35,7 @@ import Testing
         #expect(line.contains("a\\nb\\r\\u001b[31m\\u007f\\u0085\\u2028"))
     }
 
-    @Test func `lines go to the descriptor, and one that nobody reads loses them instead of waiting`() throws
+    @Test func `lines are written to the descriptor and dropped instead of blocking when it is full`() throws
     {
         var ends: [Int32] = [-1, -1]
         try #require(pipe(&ends) == 0)

@@ -18,7 +18,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         return metrics
     }
 
-    @Test func `Prometheus' text format 0.0.4 is exposed`() {
+    @Test func `metrics are exposed in Prometheus text format 0.0.4`() {
         #expect(
             text(example(), .prometheus) == """
                 # HELP parley_http_requests_total Requests answered.
@@ -40,7 +40,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
                 """)
     }
 
-    @Test func `OpenMetrics 1.0.0 names counters without their suffix, tells units and ends with EOF`() {
+    @Test func `OpenMetrics 1.0.0 output omits counter suffixes, declares units and ends with EOF`() {
         #expect(
             text(example(), .openMetrics) == """
                 # TYPE parley_http_requests counter
@@ -64,7 +64,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
                 """)
     }
 
-    @Test func `hostile label values and help can neither end a line nor a label`() {
+    @Test func `newlines, quotes and backslashes in label values and help are escaped`() {
         var metrics = Metrics()
         let family = metrics.family("x", .gauge, help: "a\\b\n\"c\"", labels: ["l"])
         metrics.set(metrics.gauge(in: family, ["\"} 1\n# \\"]), to: -0.5)
@@ -74,7 +74,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         #expect(text(metrics, .openMetrics).contains("# HELP x a\\\\b\\n\\\"c\\\"\n"))
     }
 
-    @Test func `numbers that grow may have fractions`() {
+    @Test func `a cumulative total may be fractional and is exposed as a counter`() {
         var metrics = Metrics()
         metrics.set(metrics.gauge(in: metrics.family("x_seconds_total", .total, help: "")), to: 1.5)
         #expect(text(metrics, .prometheus).contains("# TYPE x_seconds_total counter\nx_seconds_total 1.5\n"))
@@ -82,7 +82,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         #expect(text(metrics, .openMetrics).contains("\nx_seconds_total 1.5\n"))
     }
 
-    @Test func `what is no number has the formats' words`() {
+    @Test func `NaN, infinities and other floats use the exposition format's spelling`() {
         var metrics = Metrics()
         let gauge = metrics.gauge("x", help: "")
         for (value, words) in [
@@ -94,7 +94,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         }
     }
 
-    @Test func `the same labels are the same series and handles stay good as series are added`() {
+    @Test func `equal labels give the same series, and handles stay valid as series are added`() {
         var metrics = Metrics()
         let family = metrics.family("x", .counter, help: "", labels: ["l"])
         let a = metrics.counter(in: family, ["a"])
@@ -104,7 +104,7 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
         #expect(metrics.value(of: a) == 5)
     }
 
-    @Test func `labels beyond the limit are counted together`() {
+    @Test func `series beyond the limit are aggregated under the label value other`() {
         var metrics = Metrics()
         let family = metrics.family("x", .counter, help: "", labels: ["l"])
         for index in 0..<(2 * Metrics.seriesLimit) {
@@ -139,12 +139,12 @@ private func text(_ metrics: Metrics, _ format: Metrics.Format) -> String {
             ("application/openmetrics-text;q=0", false),
             ("text/application/openmetrics-text", false),
         ] as [(String?, Bool)])
-    func `OpenMetrics is for those who ask for it`(accept: String?, expected: Bool) {
+    func `OpenMetrics is used only when Accept asks for it`(accept: String?, expected: Bool) {
         let format = Metrics.Format(accept: accept)
         #expect((format == .openMetrics) == expected)
     }
 
-    @Test func `a name that Prometheus would refuse stops the process`() async {
+    @Test func `an invalid or conflicting metric name traps`() async {
         await #expect(processExitsWith: .failure) {
             var metrics = Metrics()
             _ = metrics.gauge("1x", help: "")

@@ -182,12 +182,12 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         }
     }
 
-    @Test func `every target is in the table, and every line of the table is a target`() {
+    @Test func `the dependency table lists exactly the existing targets`() {
         #expect(Repository.targets == table.keys.sorted())
         #expect(Self.imports.count > 100, "the imports were not found")
     }
 
-    @Test func `the table points downwards`() {
+    @Test func `targets in the dependency table depend only on lower layers`() {
         var below = packages
         for layer in layers {
             for (target, allowed) in layer.sorted(by: { $0.key < $1.key }) {
@@ -198,7 +198,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         }
     }
 
-    @Test func `no file imports more than its target may`() {
+    @Test func `no file imports a module that its target is not allowed to use`() {
         expectNone(
             Self.imports.compactMap { found in
                 guard let allowed = table[found.file.target] else { return nil }
@@ -224,7 +224,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
             })
     }
 
-    @Test func `nothing is allowed that nobody uses`() {
+    @Test func `every allowed dependency is used`() {
         var unused: [String] = []
         for (target, allowed) in table.sorted(by: { $0.key < $1.key }) {
             let used = Set(Self.imports.filter { $0.file.target == target }.map(\.module))
@@ -237,7 +237,7 @@ private let table = layers.reduce(into: [:]) { table, layer in table.merge(layer
         expectNone(unused)
     }
 
-    @Test func `Package.swift says the same as the table`() throws {
+    @Test func `the dependencies in Package.swift match the dependency table`() throws {
         let manifest = try #require(Repository.read("Package.swift"))
         var seen: Set<String> = []
         for declaration in Self.calls(

@@ -16,7 +16,7 @@ import Testing
         expectNone(Self.documents.flatMap(\.brokenLinks))
     }
 
-    @Test func `missing files and headings are reported, code and URLs are not`() {
+    @Test func `links to missing files and headings are reported, but code and URLs are ignored`() {
         let text = """
             # One `two`, three-four
             [a](#one-two-three-four) [b](../README.md#parley) [c](Manual) [d](https://example.org/x)

@@ -13,7 +13,7 @@ import Testing
         return rest.hasPrefix(") {") || rest.hasPrefix("),")
     }
 
-    @Test func `every planted bug is a statement of its own`() {
+    @Test func `every planted bug is a standalone if statement`() {
         let files = Repository.sources.filter(\.isSwift)
         #expect(files.contains { $0.text.contains("if isPlanted(") })
         expectNone(

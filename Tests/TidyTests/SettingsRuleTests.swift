@@ -12,7 +12,7 @@ import Testing
         }
     }
 
-    @Test func `every variable that is not an option of a node is listed as known`() throws {
+    @Test func `every environment variable that is not a node option is listed as known`() throws {
         let table = try #require(Self.swift.first { $0.name == "KnownVariables.swift" })
         let existing = Set(Self.variables(in: table))
         #expect(existing.contains("PARLEY_ENDPOINTS"))

@@ -22,7 +22,7 @@ import Testing
         }
     }
 
-    @Test func `the sources were found`() {
+    @Test func `the source files are found`() {
         #expect(Self.swift.count > 100)
         #expect(
             Self.swift.contains { $0.path == "Sources/Core/Primitives/Instant.swift" && $0.lines.count > 50 })
@@ -73,7 +73,7 @@ import Testing
         expectNone(violations + settled.map { "\($0) is short enough now: take it off the list" })
     }
 
-    @Test func `functions are measured`() {
+    @Test func `function lengths are measured correctly`() {
         let text = """
             struct A {
                 func one() -> Int { 1 }
@@ -103,7 +103,7 @@ import Testing
 
     // MARK: Unfinished work
 
-    @Test func `nothing is left to be done`() {
+    @Test func `the repository has no to-do markers or unimplemented stubs`() {
         let marks: Set<String> = ["TO" + "DO", "FIX" + "ME", "XX" + "X", "HA" + "CK"]
         expectNone(
             Self.find(in: Self.everything.filter { !$0.path.hasPrefix("openapi") }) { line in
@@ -124,7 +124,7 @@ import Testing
     @Test(arguments: [
         "@unchecked Sendable", "nonisolated(unsafe)", "try!", "as!", "unsafeBitCast", "@preconcurrency",
     ])
-    func `a reason stands beside what the compiler can't check`(mark: String) {
+    func `every construct that the compiler cannot check has an explanatory comment`(mark: String) {
         var violations: [String] = []
         for file in Self.swift {
             let lines = file.lines
@@ -142,7 +142,7 @@ import Testing
 
     // MARK: Text
 
-    @Test func `every file ends with a line end, and with one`() {
+    @Test func `every file ends with exactly one newline`() {
         expectNone(
             Self.everything.filter { !$0.text.isEmpty }.compactMap { file in
                 if file.text.utf8.last != 10 {
@@ -153,7 +153,7 @@ import Testing
             })
     }
 
-    @Test func `no text names a folder of somebody's machine`() {
+    @Test func `no file contains a machine-specific directory path`() {
         let directories = ["/wo" + "rk/", "/home" + "/", "/Users" + "/", "/root" + "/"]
         expectNone(
             Self.find(in: Self.everything) { line in
@@ -189,7 +189,7 @@ import Testing
         "parley-lab": "explained in the overviews of Simulator and Linearizability",
     ]
 
-    @Test func `every target is explained in a document, unless it is small`() {
+    @Test func `every target has a DocC catalog, unless it is listed as small`() {
         let documented = Set(
             Repository.sources.filter { $0.path.hasSuffix(".md") }.compactMap { file -> String? in
                 let parts = file.path.split(separator: "/")

@@ -37,7 +37,7 @@ import WAL
         }
     }
 
-    @Test func `checkpoints are listed newest first, read in ranges, and the last two stay`() throws {
+    @Test func `checkpoints are listed newest first, read in ranges, and pruned to the last two`() throws {
         let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
         let store = CheckpointStore(disk: disk, directory: Self.directory)
         for number in [10, 200, 30] { try save(number, in: store) }
@@ -54,7 +54,7 @@ import WAL
         #expect(try store.list().map(\.position) == [position(30)])
     }
 
-    @Test func `an unfinished one is never listed, and goes at the next start`() throws {
+    @Test func `an unfinished checkpoint is never listed, and is removed at the next start`() throws {
         let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
         let store = CheckpointStore(disk: disk, directory: Self.directory)
         var localID = try store.write(position(5), from: .own)
@@ -71,7 +71,7 @@ import WAL
         #expect(try store.list().isEmpty)
     }
 
-    @Test func `a writer that failed once never becomes a checkpoint`() throws {
+    @Test func `a checkpoint writer that has failed once never produces a checkpoint`() throws {
         let disk = SimulatedDisk(seed: 1, directories: [Self.directory])
         let store = CheckpointStore(disk: disk, directory: Self.directory)
         var writer = try store.write(position(7), from: .own)
@@ -85,7 +85,7 @@ import WAL
         #expect(disk.paths(ending: ".tmp").isEmpty && disk.openFiles == 0)
     }
 
-    @Test func `a crash at any operation leaves whole checkpoints only, and the finished ones`() throws {
+    @Test func `a crash at any operation keeps finished checkpoints and leaves no partial ones`() throws {
         for operation in 0..<60 {
             for seed in 0..<UInt64(4) {
                 let disk = SimulatedDisk(seed: seed, directories: [Self.directory])

@@ -56,7 +56,7 @@ import WAL
         }
     }
 
-    @Test func `kill -9 loses nothing that was appended and written`() throws {
+    @Test func `kill -9 loses no entry that was appended and written`() throws {
         for operation in 0..<75 {
             let disk = try makeDisk()
             disk.die(after: operation)
@@ -72,7 +72,7 @@ import WAL
         }
     }
 
-    @Test func `when there is no space, nothing is lost, and the call may be made again`() throws {
+    @Test func `an out-of-space error loses no data, and the call can be retried`() throws {
         var refusals = 0
         for operation in 0..<75 {
             let disk = try makeDisk()
@@ -105,7 +105,7 @@ import WAL
         #expect(refusals > 10)
     }
 
-    @Test func `a full disk is reported, consensus goes on in the reserve, and space that returns is used`()
+    @Test func `a full disk is reported, appends use the reserve, and freed space is reused`()
         throws
     {
         let disk = try makeDisk()
@@ -135,7 +135,8 @@ import WAL
     }
 
     @Test(arguments: [DiskFault.syncErrorKept, .syncErrorReverted, .syncNoSpace, .folderSyncError])
-    func `a failed sync ends the log wherever it happens`(_ fault: DiskFault) throws {
+    func `a failed sync at any point stops the log and loses no acknowledged entry`(_ fault: DiskFault) throws
+    {
         var failures = 0
         for operation in 0..<40 {
             let disk = try makeDisk()
@@ -153,7 +154,7 @@ import WAL
         #expect(failures >= 15)
     }
 
-    @Test func `the making of a log can be interrupted anywhere`() throws {
+    @Test func `log creation can be interrupted by a crash at any operation`() throws {
         for operation in 0..<40 {
             let disk = SimulatedDisk(seed: UInt64(operation), directories: [directory])
             disk.die(after: operation)

@@ -27,7 +27,7 @@ import WAL
         try WriteAheadLog.recover(disk: disk, directory: directory, identity: identity, limits: small)
     }
 
-    @Test func `a file cut at any byte gives a prefix, or is refused below the commit index`() throws {
+    @Test func `a truncated segment yields a prefix, or is rejected if cut below the commit index`() throws {
         let (disk, bytes, _) = try Self.makeLog()
         var ends: Set<UInt64> = []
         for length in 0..<bytes.count {
@@ -55,7 +55,7 @@ import WAL
         #expect(ends == [0, 1, 2, 3, 4, 5])
     }
 
-    @Test func `a flipped bit is harmless, refused, or cuts the last batch`() throws {
+    @Test func `a flipped bit is harmless, is rejected, or truncates the last batch`() throws {
         let (disk, bytes, lastBatch) = try Self.makeLog()
         let whole = try recover(disk)
         var (corrupt, torn, harmless) = (0, 0, 0)
@@ -81,7 +81,7 @@ import WAL
         #expect(corrupt > 6000 && torn > 1500 && harmless > 4000)
     }
 
-    @Test func `damage below the commit index is never taken for a torn tail`() throws {
+    @Test func `corruption below the commit index is never mistaken for a torn tail`() throws {
         let (disk, _, _) = try Self.makeLog()
         var wal = try openLog(disk)
         try wal.append(hardState: HardState(term: Term(1), commit: index(5)))
@@ -94,7 +94,7 @@ import WAL
         guard case .corrupt(Self.path, 2048, _) = error else { throw error ?? .unusable }
     }
 
-    @Test func `damage in an older segment is refused`() throws {
+    @Test func `corruption in an older segment is rejected`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         for number in 1...20 {
@@ -117,7 +117,7 @@ import WAL
         #expect(throws: WALError.self) { try recover(disk) }
     }
 
-    @Test func `a missing segment is refused, a missing log is absent`() throws {
+    @Test func `a missing segment is reported as corruption, and a missing log as absent`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         for number in 1...20 { try wal.append(entries: [entry(number, bytes: 900)]) }
@@ -135,7 +135,7 @@ import WAL
         }
     }
 
-    @Test func `another's log is refused, and so is another version's`() throws {
+    @Test func `a log of another node or an unsupported version is rejected`() throws {
         let (disk, bytes, _) = try Self.makeLog()
         var other = identity
         other.node = NodeID(4)
@@ -150,7 +150,7 @@ import WAL
         #expect(throws: WALError.unsupportedVersion(file: Self.path, version: 2)) { try recover(disk) }
     }
 
-    @Test func `strange names in the folder are left alone`() throws {
+    @Test func `unrelated files in the log directory are left untouched`() throws {
         let (disk, _, _) = try Self.makeLog()
         let strange = ["lost+found", "000000000000000A.log", "1.log", "notes.txt"]
         for name in strange { disk.put(directory + "/" + name, [1]) }
@@ -163,7 +163,7 @@ import WAL
 
     /// An unacknowledged batch loses its first entry, but the others reach the disk. The next process writes
     /// the same entries and is torn again. Records from the first process must not reappear.
-    @Test func `records beyond a cut never come back`() throws {
+    @Test func `records beyond a truncated tail never reappear`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(entries: entries(1...3, bytes: 464))
@@ -192,7 +192,7 @@ import WAL
         }
     }
 
-    @Test func `after a failed sync the cache is not believed`() throws {
+    @Test func `after a failed sync, the log is unusable and recovery distrusts the page cache`() throws {
         let (disk, _, _) = try Self.makeLog()
         var wal = try openLog(disk)
         try wal.append(entries: [entry(6)])

@@ -14,7 +14,7 @@ import WAL
         }
     }
 
-    @Test func `the identity is written once and told again`() throws {
+    @Test func `the identity is written once and read back after a restart`() throws {
         let disk = SimulatedDisk(seed: 1)
         do {
             var directory = try DataDirectory(disk: disk, path: "/data")
@@ -33,7 +33,7 @@ import WAL
         #expect(wal.terms.isEmpty == true)
     }
 
-    @Test func `two processes never share a folder`() throws {
+    @Test func `two processes cannot open the same data directory`() throws {
         let disk = SimulatedDisk(seed: 1)
         do {
             let first = try DataDirectory(disk: disk, path: "/data")
@@ -43,7 +43,7 @@ import WAL
         _ = try DataDirectory(disk: disk, path: "/data")
     }
 
-    @Test func `another's folder is refused with a reason`() throws {
+    @Test func `a data directory of another cluster, node or group is rejected with a reason`() throws {
         let disk = SimulatedDisk(seed: 1)
         var directory = try DataDirectory(disk: disk, path: "/data")
         try directory.initialise(as: identity, limits: small)
@@ -63,7 +63,7 @@ import WAL
         }
     }
 
-    @Test func `every flipped bit and every cut of the identity file is noticed`() throws {
+    @Test func `every bit flip and truncation of the identity file is detected`() throws {
         let disk = SimulatedDisk(seed: 1)
         do {
             var directory = try DataDirectory(disk: disk, path: "/data")
@@ -85,7 +85,7 @@ import WAL
         #expect(disk.openFiles == 0)
     }
 
-    @Test func `a log without an identity is nobody's to overwrite`() throws {
+    @Test func `a log without an identity file is not overwritten`() throws {
         let disk = SimulatedDisk(seed: 1)
         var directory = try DataDirectory(disk: disk, path: "/data")
         try directory.initialise(as: identity, limits: small)
@@ -95,7 +95,7 @@ import WAL
         expectError("no identity file") { try other.initialise(as: identity, limits: small) }
     }
 
-    @Test func `names that would not survive the file are refused`() throws {
+    @Test func `an empty, multi-line or overlong node name is rejected`() throws {
         let disk = SimulatedDisk(seed: 1)
         var directory = try DataDirectory(disk: disk, path: "/data")
         for name in ["", "two\nlines", String(repeating: "x", count: 256)] {
@@ -105,7 +105,7 @@ import WAL
         }
     }
 
-    @Test func `a crash while it is set up leaves it fresh or ready`() throws {
+    @Test func `a crash during initialization leaves the directory either fresh or ready`() throws {
         var ready = 0
         for operation in 0..<60 {
             for seed in 0..<UInt64(4) {
@@ -139,7 +139,7 @@ import WAL
         #expect(ready > 50)
     }
 
-    @Test func `a folder with forms of a higher level says so, and is whole after any crash`() throws {
+    @Test func `a raised format level is recorded in the directory and survives any crash`() throws {
         func level(on disk: SimulatedDisk) throws -> FormatLevel {
             let directory = try DataDirectory(disk: disk, path: "/data")
             #expect(directory.identity == identity)
@@ -160,7 +160,7 @@ import WAL
         }
     }
 
-    @Test func `a folder with forms that this build can't read is refused by name`() throws {
+    @Test func `a directory with an unsupported format level is rejected, naming the level`() throws {
         let disk = SimulatedDisk(seed: 1)
         do {
             var directory = try DataDirectory(disk: disk, path: "/data")

@@ -5,7 +5,7 @@ import Testing
 import WAL
 
 @Suite struct LogTests {
-    @Test func `what was synced is there after a restart`() throws {
+    @Test func `synced entries and hard state survive a crash`() throws {
         let disk = try makeDisk()
         let state = HardState(term: Term(2), vote: NodeID(1), commit: index(2))
         var wal = try openLog(disk)
@@ -17,7 +17,7 @@ import WAL
         #expect(try contents(again) == entries(1...2) + [entry(3, term: 2, bytes: 0)])
     }
 
-    @Test func `a batch is one write and one sync`() throws {
+    @Test func `a batch takes one write and one sync`() throws {
         let disk = try makeDisk(limits: Limits(segmentBytes: 1 << 16))
         var wal = try openLog(disk, limits: Limits(segmentBytes: 1 << 16))
         let before = disk.counters
@@ -29,7 +29,7 @@ import WAL
         #expect(disk.counters.syncs == before.syncs + 1 && disk.counters.writes == before.writes + 1)
     }
 
-    @Test func `an entry replaces what stands at its index and above`() throws {
+    @Test func `an appended entry replaces the existing entries at and above its index`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(entries: entries(1...5))
@@ -68,7 +68,7 @@ import WAL
         #expect(none.isEmpty)
     }
 
-    @Test func `an entry that does not fit goes to the next segment, a huge one to its own`() throws {
+    @Test func `an entry that does not fit starts a new segment, and a huge one gets its own`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         let wanted = [entry(1, bytes: 3000), entry(2, bytes: 1000), entry(3, bytes: 20_000), entry(4)]
@@ -82,7 +82,7 @@ import WAL
         #expect(again.hardState.vote == NodeID(2))
     }
 
-    @Test func `cut segments are recycled, and the hard state and what is above stay`() throws {
+    @Test func `compaction recycles segments and keeps the hard state and later entries`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(hardState: HardState(term: Term(1), vote: NodeID(9), commit: .zero))
@@ -110,7 +110,7 @@ import WAL
         #expect(found == (Int(first.rawValue)...60).map { entry($0, bytes: 700) })
     }
 
-    @Test func `everything can be cut, and the log goes on`() throws {
+    @Test func `compacting past the last entry keeps the current segment readable`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(entries: entries(1...3, bytes: 1000))
@@ -125,7 +125,7 @@ import WAL
         #expect(try contents(again) == [entry(5, bytes: 3000)])
     }
 
-    @Test func `after a snapshot the log starts anew`() throws {
+    @Test func `a reset restarts the log at the snapshot position`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(
@@ -143,7 +143,7 @@ import WAL
         #expect(disk.paths(ending: ".log").count == 1)
     }
 
-    @Test func `configurations are found again, but not replaced ones`() throws {
+    @Test func `recovery finds configuration entries, except overwritten ones`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         let three = Configuration(voters: [1, 2, 3].map { NodeID($0) })
@@ -161,7 +161,7 @@ import WAL
         #expect(recovered.configurations.map(\.configuration) == [three, three])
     }
 
-    @Test func `a commit index beyond the end is written as the end`() throws {
+    @Test func `a commit index beyond the last entry is clamped to the last index`() throws {
         let disk = try makeDisk()
         var wal = try openLog(disk)
         try wal.append(hardState: HardState(term: Term(1), commit: index(99)), entries: entries(1...2))
@@ -170,7 +170,7 @@ import WAL
         #expect(again.recovered.hardState.commit == index(2))
     }
 
-    @Test func `all handles are given back`() throws {
+    @Test func `closing the log releases all file handles`() throws {
         let disk = try makeDisk()
         do {
             var wal = try openLog(disk)

@@ -329,14 +329,16 @@ private struct Trial {
     }
 }
 
-@Suite struct `Watches in random worlds` {
-    @Test(arguments: 1...12 as ClosedRange<UInt64>) func `keep every promise`(_ seed: UInt64) throws {
+@Suite struct `watches under random operations` {
+    @Test(arguments: 1...12 as ClosedRange<UInt64>) func `watch guarantees hold in random trials`(
+        _ seed: UInt64
+    ) throws {
         var trial = Trial(seed: seed)
         try trial.run()
         #expect(trial.resumes > 0)
     }
 
-    @Test func `come to the states that matter`() throws {
+    @Test func `random trials cover compactions, lagging watches and snapshot installs`() throws {
         var (compactions, falls, installs) = (0, 0, 0)
         for seed in 101...104 as ClosedRange<UInt64> {
             var trial = Trial(seed: seed)

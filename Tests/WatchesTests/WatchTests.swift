@@ -10,7 +10,7 @@ import WatchProtocol
 @testable import Watches
 
 @Suite struct `A watch` {
-    @Test func `tells puts and deletions in the order of revisions`() {
+    @Test func `a watch delivers puts and deletes in revision order`() {
         var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix("a/"))
@@ -29,7 +29,7 @@ import WatchProtocol
                 """)
     }
 
-    @Test func `has an id for a browser on the last piece of a revision only`() {
+    @Test func `an SSE watch sets the event id only on the last part of a revision`() {
         var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.prefix("a/")
@@ -54,7 +54,7 @@ import WatchProtocol
         #expect(text.contains("\"more\":true}\n\nid: 2\nevent: change\ndata: {\"watch\":\"y\""))
     }
 
-    @Test func `shares its bytes with all that select the same`() {
+    @Test func `watches that select the same events share one encoded buffer`() {
         var account = ReferenceLog()
         var member = Member()
         for token in 1...1000 as ClosedRange<UInt64> {
@@ -72,7 +72,7 @@ import WatchProtocol
         #expect(places.count == 1)
     }
 
-    @Test func `of the future tells nothing before its start`() {
+    @Test func `a watch from a future revision delivers nothing before that revision`() {
         var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix("", from: .from(Revision(5))))
@@ -81,7 +81,7 @@ import WatchProtocol
         #expect(member.settle().revisions(1) == [5, 6, 7])
     }
 
-    @Test func `of the future is told that it waits, without a bookmark`() {
+    @Test func `a watch from a future revision reports waiting_for instead of a bookmark`() {
         var member = Member()
         member.add(1, .prefix("", from: .from(Revision(50))))
         let lines = member.settle(at: .zero + .seconds(10)).lines(1)
@@ -89,7 +89,7 @@ import WatchProtocol
         #expect(lines[0]["bookmark"] == nil)
     }
 
-    @Test func `from the past tells all that is kept`() {
+    @Test func `a watch from a past revision replays the retained history`() {
         var account = ReferenceLog()
         var member = Member()
         for number in 1...9 { account.put("k", "\(number)") }
@@ -99,7 +99,7 @@ import WatchProtocol
         #expect(member.settle().revisions(1) == [6, 7, 8, 9, 10])
     }
 
-    @Test func `that needs what was compacted is told, at the very revision and for deletions too`() {
+    @Test func `a watch from exactly the compact revision, even a delete, fails as compacted`() {
         var account = ReferenceLog()
         var member = Member()
         account.put("k", "1")
@@ -114,7 +114,7 @@ import WatchProtocol
         #expect(member.watches.isEmpty)
     }
 
-    @Test func `that is up to date does not mind compaction`() {
+    @Test func `an up-to-date watch is unaffected by compaction`() {
         var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix(""))
@@ -127,7 +127,7 @@ import WatchProtocol
         #expect(member.settle().revisions(1) == [3])
     }
 
-    @Test func `survives a snapshot that takes the place of the store, or is told what is lost`() throws {
+    @Test func `a watch survives a snapshot install, or fails as compacted if events were lost`() throws {
         var account = ReferenceLog()
         var (member, other) = (Member(), Member())
         account.put("k", "1")
@@ -147,7 +147,7 @@ import WatchProtocol
         #expect(member.settle() == [.compacted(1, .lines, compact: Revision(5), current: Revision(6))])
     }
 
-    @Test func `begins with the items of one moment, however much is written meanwhile`() {
+    @Test func `a watch's initial snapshot is consistent despite concurrent writes`() {
         var limits = WatchTable.Limits()
         limits.slice = 2000
         limits.sliceChanges = 10
@@ -167,7 +167,7 @@ import WatchProtocol
         #expect(lines.dropFirst(6).compactMap { $0["revision"]?.unsigned } == Array(52...101))
     }
 
-    @Test func `ends after so many revisions, or after its time`() {
+    @Test func `a watch ends after maxRevisions revisions or when its wait time elapses`() {
         var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.prefix("")
@@ -187,7 +187,7 @@ import WatchProtocol
         #expect(member.watches.isEmpty)
     }
 
-    @Test func `is never silent for ten seconds`() {
+    @Test func `an idle watch is sent a message at least every ten seconds`() {
         var member = Member()
         for token in 1...300 as ClosedRange<UInt64> { member.add(token, .key("\(token)")) }
         var last = [Instant](repeating: .zero, count: 301)
@@ -202,7 +202,7 @@ import WatchProtocol
         #expect(last.dropFirst().allSatisfy { now - $0 <= .seconds(10) })
     }
 
-    @Test func `has bookmarks as often as it asks for, with and without changes`() {
+    @Test func `a watch gets bookmarks at the requested interval, with or without changes`() {
         var account = ReferenceLog()
         var member = Member()
         var request = WatchRequest.key("k")
@@ -221,7 +221,7 @@ import WatchProtocol
         #expect(bookmarks >= 16 && bookmarks <= 20)
     }
 
-    @Test func `of a client that reads nothing costs a bounded number of bytes, and nobody else waits`() {
+    @Test func `a stalled client's watch buffers a bounded number of bytes and blocks no other`() {
         var account = ReferenceLog()
         var member = Member()
         member.add(1, .prefix(""))
@@ -260,7 +260,7 @@ import WatchProtocol
         #expect(member.watches.unsyncedCount == 0)
     }
 
-    @Test func `is told a huge revision in pieces, whose last one closes it`() {
+    @Test func `a huge revision is delivered in parts, all but the last marked with more`() {
         var limits = WatchTable.Limits()
         limits.line = 2000
         limits.sharedChanges = 50
@@ -282,7 +282,7 @@ import WatchProtocol
         #expect(effects.lines(3).last?["more"] == nil)
     }
 
-    @Test func `leaves nothing behind when it is gone`() {
+    @Test func `a removed watch leaves no state behind`() {
         var account = ReferenceLog()
         var member = Member()
         for token in 1...500 as ClosedRange<UInt64> {
@@ -301,7 +301,7 @@ import WatchProtocol
         #expect(member.watches.snapshots.isEmpty && member.watches.byToken.isEmpty)
     }
 
-    @Test func `says goodbye with where to go on`() {
+    @Test func `at shutdown a watch gets a bye message with a bookmark to resume from`() {
         var account = ReferenceLog()
         var member = Member()
         account.put("k", "1")
@@ -314,7 +314,7 @@ import WatchProtocol
         #expect(effects.last == .end(1) && member.watches.isEmpty)
     }
 
-    @Test func `gives the common reader bounded work, and nothing is lost by it`() {
+    @Test func `the shared reader does bounded work per step and loses no events`() {
         var limits = WatchTable.Limits()
         limits.sharedChanges = 10
         var account = ReferenceLog()
@@ -335,8 +335,8 @@ import WatchProtocol
     }
 }
 
-@Suite struct `The index of ranges` {
-    @Test func `finds what a look at every range finds`() {
+@Suite struct `range index` {
+    @Test func `range index lookups match a linear scan of all ranges`() {
         var random = SeededRandom(seed: 7)
         var index = RangeIndex()
         var all: [(range: KeyRange, watch: RangeIndex.Watch)] = []

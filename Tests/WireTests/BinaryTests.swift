@@ -8,18 +8,18 @@ import Testing
 
 struct BinaryTests {
     @Test(arguments: samples)
-    func `a message has the bytes of its format`(_ sample: Sample) throws {
+    func `each message encodes to the bytes that the format specifies`(_ sample: Sample) throws {
         let bytes = envelope([sample.message]).encode()
         #expect(bytes == sealed(header + [1] + sample.bytes))
         #expect(try Envelope(decoding: bytes) == envelope([sample.message]))
     }
 
-    @Test func `a batch is pinned down to its checksum`() throws {
+    @Test func `a batch encodes to pinned bytes, including its checksum`() throws {
         let bytes = envelope([samples[4].message, samples[10].message]).encode()
         #expect(bytes == header + hex("02 03030507ac02 0803 a1fc00ad"))
     }
 
-    @Test func `a batch of everything and an empty one come back as they were`() throws {
+    @Test func `an empty batch and one with every message kind round-trip`() throws {
         for batch in [envelope(samples.map(\.message)), envelope([])] {
             #expect(try Envelope(decoding: batch.encode()) == batch)
         }
@@ -29,7 +29,7 @@ struct BinaryTests {
         #expect(try Envelope(decoding: odd.encode()) == odd)
     }
 
-    @Test func `a batch that was cut short is refused wherever it was cut`() {
+    @Test func `a batch truncated at any byte is rejected`() {
         let bytes = envelope(samples.map(\.message)).encode()
         for count in bytes.indices {
             #expect(throws: WireError.self) { try Envelope(decoding: Array(bytes[..<count])) }
@@ -37,7 +37,7 @@ struct BinaryTests {
         #expect(throws: WireError.damaged) { try Envelope(decoding: bytes + [0]) }
     }
 
-    @Test func `a single wrong bit is noticed wherever it is`() {
+    @Test func `a single flipped bit is detected at any position`() {
         let bytes = envelope(samples.map(\.message)).encode()
         for index in bytes.indices {
             for bit in 0..<8 {
@@ -54,7 +54,7 @@ struct BinaryTests {
         }
     }
 
-    @Test func `another format and another version are told apart from damage`() {
+    @Test func `an unknown format or version is distinguished from corruption`() {
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: []) }
         #expect(throws: WireError.notAnEnvelope) { try Envelope(decoding: Array("{\"batch\": 300, 1".utf8)) }
         var later = header
@@ -63,7 +63,7 @@ struct BinaryTests {
         #expect(WireError.unknownVersion(5).description.contains("this node supports up to 4"))
     }
 
-    @Test func `a batch says which level its cluster has agreed on`() throws {
+    @Test func `a batch carries its cluster's agreed format level`() throws {
         var batch = envelope([])
         #expect(batch.encode()[4...5] == [2, 0])
         batch.level = .members
@@ -104,11 +104,11 @@ struct BinaryTests {
         ),
         ("voters out of order", "01 07 03 ac0202 01 020201 00 00"),
         ("a configuration of another version", "01 07 03 ac0202 02 0101 00 00"),
-    ]) func `what makes no sense is refused although its checksum fits`(_ name: String, _ rest: String) {
+    ]) func `a malformed batch is rejected even with a valid checksum`(_ name: String, _ rest: String) {
         #expect(throws: WireError.malformed, "\(name)") { try Envelope(decoding: sealed(header + hex(rest))) }
     }
 
-    @Test func `a batch tells its sender's clock`() throws {
+    @Test func `a batch carries its sender's hybrid clock`() throws {
         var batch = envelope([samples[4].message])
         batch.clock = HybridTime(WallTime(milliseconds: 0x0102_0304_0506), 0x0708)
         let bytes = batch.encode()
@@ -119,7 +119,7 @@ struct BinaryTests {
         #expect(throws: WireError.malformed) { try Envelope(decoding: sealed(start + hex("01 060504"))) }
     }
 
-    @Test func `the largest indexes and terms are carried`() throws {
+    @Test func `the largest indexes and terms round-trip`() throws {
         let message = Message(
             from: NodeID(1), to: NodeID(2), term: Term(.max),
             body: .append(
@@ -134,7 +134,7 @@ struct BinaryTests {
     /// The encoding is canonical: any accepted input re-encodes to the same bytes, so no part of a batch is
     /// ignored.
     @Test(arguments: 0..<8)
-    func `whatever is accepted would be written in the same way`(_ seed: UInt64) throws {
+    func `any accepted batch re-encodes to the same bytes`(_ seed: UInt64) throws {
         var generator = SeededRandom(seed: seed)
         var accepted = 0
         for _ in 0..<1_000 {
@@ -156,7 +156,7 @@ struct BinaryTests {
         #expect(accepted > 100)
     }
 
-    @Test func `the size is not underestimated by much`() {
+    @Test func `the size hint is at least the encoded size and at most 160 bytes more`() {
         for sample in samples {
             #expect(sample.message.encodedSizeHint >= sample.bytes.count, "\(sample)")
             #expect(sample.message.encodedSizeHint <= sample.bytes.count + 160, "\(sample)")

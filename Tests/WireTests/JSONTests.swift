@@ -19,7 +19,9 @@ struct JSONViewTests {
     }
 
     @Test(arguments: samples)
-    func `a message shown as JSON is understood as JSON`(_ sample: Sample) throws {
+    func `Raft, forward and transfer messages round-trip as JSON, and others are rejected`(_ sample: Sample)
+        throws
+    {
         let batch = envelope([sample.message])
         switch sample.message {
         case .inbox, .forwardRejected, .digest:
@@ -29,7 +31,7 @@ struct JSONViewTests {
         }
     }
 
-    @Test func `the JSON form is made for people`() throws {
+    @Test func `the JSON format uses readable names, hex ids and base64 payloads`() throws {
         let batch = envelope([samples[0].message, samples[11].message])
         let json = batch.json
         #expect(json["cluster"] == .string("1122334455667788"))
@@ -45,7 +47,7 @@ struct JSONViewTests {
         #expect(rejection["requests"]?[0] == .string(RequestID(high: 1, low: 0x0203).description))
     }
 
-    @Test func `traces are shown where there are some, and understood`() throws {
+    @Test func `trace contexts appear in the JSON only when present`() throws {
         let forward = try #require(envelope([samples[14].message]).json["messages"]?[0])
         #expect(forward["traces"] == nil)
         let traced = try #require(envelope([samples[19].message]).json["messages"]?[0]?["traces"])
@@ -59,11 +61,11 @@ struct JSONViewTests {
         #expect(note["tracestate"] == nil)
     }
 
-    @Test func `the group may be left out by hand`() throws {
+    @Test func `the group field is optional in JSON`() throws {
         #expect(try read(messages: #"{"type": "transfer", "target": null}"#) == [.transfer(to: nil)])
     }
 
-    @Test func `numbers up to the largest are exact`() throws {
+    @Test func `numbers up to UInt64.max round-trip exactly`() throws {
         var batch = envelope([
             .consensus(
                 Message(
@@ -82,7 +84,7 @@ struct JSONViewTests {
         ("a member twice", #"{"cluster": "1", "cluster": "1"}"#, "not JSON"),
         ("a cluster that is a number", #"{"cluster": 1}"#, "'cluster' is not a string"),
         ("a cluster of 17 digits", #"{"cluster": "11223344556677889"}"#, "not a hexadecimal number"),
-    ]) func `a batch that is none is refused with the reason`(
+    ]) func `a malformed batch is rejected with a reason`(
         _ name: String, _ text: String, _ reason: String
     ) {
         let error = #expect(throws: WireError.self, "\(name)") { try Envelope(json: Array(text.utf8)) }
@@ -133,7 +135,7 @@ struct JSONViewTests {
             "granted that is text", #"{"type": "vote_response", "term": 3, "granted": "yes"}"#,
             "not true or false"
         ),
-    ]) func `a message that is none is refused with the reason`(
+    ]) func `a malformed message is rejected with a reason`(
         _ name: String, _ message: String, _ reason: String
     ) {
         let error = #expect(throws: WireError.self, "\(name)") { try read(messages: message) }

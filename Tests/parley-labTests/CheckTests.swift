@@ -26,7 +26,7 @@ private func judge(
     private static let guarded = Action.put(bytes("p/k"), value: bytes("v"), if: .revision(Revision(3)))
     private static let get = Action.get(bytes("p/k"))
 
-    @Test func `actions become requests`() {
+    @Test func `actions are converted to HTTP requests`() {
         func request(_ action: Action) -> String {
             let call = action.call(timeout: .seconds(2))
             let fields = call.headers.map { "\($0.name): \($0.value)" }.filter {
@@ -49,7 +49,7 @@ private func judge(
         #expect(request(.increment(key, by: -2)) == "POST /kv/p/k?op=incr&by=-2&timeout=2000ms")
     }
 
-    @Test func `what the store decided is recorded with all that it told`() {
+    @Test func `a definite response is recorded with all of its metadata`() {
         let stored = #"{"key":"p/k","revision":5,"create_revision":4,"version":2}"#
         #expect(
             judge(Self.put, 200, stored)
@@ -86,7 +86,7 @@ private func judge(
             judge(increment, 422, #"{"code":"invalid","applied":"no"}"#) == .ok(.rejected(.notAnInteger)))
     }
 
-    @Test func `a label decides whether a problem leaves the outcome open`() {
+    @Test func `an error's applied field determines whether the outcome is failed or unknown`() {
         for action in [Self.put, Self.get] {
             #expect(
                 judge(action, 503, #"{"code":"no_leader","applied":"no"}"#) == .failed("no_leader"))
@@ -104,7 +104,7 @@ private func judge(
         #expect(judge(Self.put, 404, "not found") == .unknown("status 404"))
     }
 
-    @Test func `an answer that makes no sense leaves the outcome open`() {
+    @Test func `an invalid response is recorded as an unknown outcome`() {
         for body in ["", "{}", #"{"revision":5}"#, #"{"revision":5,"create_revision":4,"version":2"#] {
             guard case .unknown(let reason) = judge(Self.put, 200, body) else {
                 Issue.record("\(body) was understood")
@@ -122,7 +122,7 @@ private func judge(
         }
     }
 
-    @Test func `without an answer only what never left is certain`() {
+    @Test func `without a response, only a request that was never sent counts as failed`() {
         let refused = CheckOutcome.classify(
             .failed(reason: "connection refused", mayHaveArrived: false), Self.put)
         #expect(refused.outcome == .failed("connection refused"))
@@ -140,7 +140,7 @@ private func judge(
             mix: CheckMix(reads: reads, stale: 20), seed: seed)
     }
 
-    @Test func `the same seed draws the same, and each client its own`() {
+    @Test func `the same seed generates the same actions, and each client gets its own sequence`() {
         func draw(_ number: Int, _ seed: UInt64) -> [Action] {
             var client = client(number, seed: seed)
             return (0..<200).map { client.next(at: $0) }
@@ -150,7 +150,7 @@ private func judge(
         #expect(draw(1, 5) != draw(1, 6))
     }
 
-    @Test func `every kind of operation is drawn in its share`() {
+    @Test func `every kind of operation is generated in its configured proportion`() {
         var client = client()
         var counts: [String: Int] = [:]
         var values: Set<[UInt8]> = []
@@ -183,7 +183,7 @@ private func judge(
         #expect(counts["odd"] == nil)
     }
 
-    @Test func `conditions are made of what the cluster told`() {
+    @Test func `conditions use revisions that the cluster returned`() {
         var client = client(reads: 0)
         func conditions() -> Set<UInt64> {
             var found: Set<UInt64> = []
@@ -209,7 +209,7 @@ private func judge(
         #expect(conditions() == [])
     }
 
-    @Test func `keys are given up before their history is long`() {
+    @Test func `keys are rotated before their history grows long`() {
         let keys = CheckKeys(prefix: "p/", count: 8)
         #expect(keys.keys(0).map { String(decoding: $0, as: UTF8.self) }.prefix(2) == ["p/0/k0", "p/0/k1"])
         #expect(keys.keys(0).last == bytes("p/0/n7"))
@@ -222,7 +222,7 @@ private func judge(
         for number in 0..<200 { _ = one.next(at: number) }
     }
 
-    @Test func `some clients stay with one endpoint, the others go everywhere`() {
+    @Test func `some clients stick to one endpoint, and the others use all endpoints`() {
         var (sticky, roaming) = (client(3), client(1))
         #expect(Set((0..<50).map { _ in sticky.endpoint(of: 3) }) == [1])
         #expect(Set((0..<50).map { _ in roaming.endpoint(of: 3) }) == [0, 1, 2])
@@ -230,7 +230,7 @@ private func judge(
 }
 
 @Suite struct CheckRecordTests {
-    @Test func `what is begun after the end, or ends after the history was taken, is left out`() throws {
+    @Test func `operations over the limit, and results after the history is taken, are omitted`() throws {
         let record = try CheckRecord(clients: 2, endpoints: ["a", "b"], limit: 3, isExclusive: true)
         let get = Action.get(bytes("k"))
         var begun: [CheckRecord.StartedOperation] = []
@@ -251,7 +251,7 @@ private func judge(
         #expect(CheckTally.format(["a": 1, "c": 5, "b": 5]) == "b 5, c 5, a 1")
     }
 
-    @Test func `a report for programs names the operations of the evidence`() throws {
+    @Test func `the JSON report names the operations of the counterexample`() throws {
         let lie = History([
             HistoryOperation(
                 id: 4, client: 0, action: .put(bytes("k"), value: bytes("x")), invoked: 1, returned: 2,

@@ -15,14 +15,14 @@ import Testing
             to: 3_000 * Self.ms)
     }
 
-    @Test func `the longest time without an answer counts from the last one before it`() {
+    @Test func `the longest outage is measured from the last response before it`() {
         #expect(gap([10, 900, 950, 2_000, 2_100, 2_900], from: 1_000).milliseconds == 1_050)
         // Gaps before the fault do not count.
         #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000).milliseconds == 900)
         #expect(gap([1, 990, 1_100, 2_000, 2_500, 2_990], from: 1_000, undone: 1_200).hasRecovered)
     }
 
-    @Test func `who never answers again is said not to be back`() {
+    @Test func `a cluster that never responds again is reported as not recovered`() {
         #expect(gap([50, 90, 99]).milliseconds == 2_901)
         #expect(!gap([50, 90, 99]).hasRecovered)
         #expect(gap([]).milliseconds == 2_900)
@@ -43,7 +43,7 @@ import Testing
         return "\(call.method) \(call.target) " + String(decoding: call.body ?? [], as: UTF8.self)
     }
 
-    @Test func `each drill is one request, whose effect ends by itself`() {
+    @Test func `each drill is one request, whose effect ends automatically`() {
         #expect(request(.leaderLoss) == "POST /faults/nodes/n2/pause?for=5000ms ")
         #expect(request(.followerLoss) == "POST /faults/nodes/n1/pause?for=5000ms ")
         #expect(

@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct LaboratoryTests {
     /// `parley` declares the options without linking the simulator, so the two lists must match.
-    @Test func `names on the command line are those of the simulator`() {
+    @Test func `command-line option values match the simulator's names`() {
         #expect(ProfileName.allCases.map(\.rawValue) == Profile.allCases.map(\.rawValue) + ["lifecycle"])
         #expect(OrderName.allCases.map(\.rawValue) == ModelChecker.Order.allCases.map(\.rawValue))
         #expect(StartName.allCases.map(\.rawValue) == ModelChecker.Start.allCases.map(\.rawValue))
@@ -20,7 +20,9 @@ import Testing
         (["simulate", "--profile", "lifecycle", "--nodes", "3"], "--nodes"),
         (["simulate", "--reduce", "everything"], "--reduce"), (["simulate", "--plant", "tree"], "--plant"),
     ])
-    func `what only the laboratory can tell is wrong usage too`(arguments: [String], name: String) {
+    func `arguments that only parley-lab can validate also give a usage error`(
+        arguments: [String], name: String
+    ) {
         var errors = ""
         let code = Program.run(
             Laboratory.self, arguments, output: { _ in Issue.record("output") }, errors: { errors += $0 })

@@ -41,7 +41,7 @@ import Testing
         ("/leases", "post", "id", "lease"), ("/tasks/claim", "post", "max", "tasks"),
         ("/watch", "get", "max", "revisions"), ("/watch", "get", "from", "revision"),
     ])
-    func `a parameter is described for its own request`(
+    func `a parameter's description is specific to its operation`(
         path: String, method: String, name: String, subject: String
     ) throws {
         let parameters = try Self.generated.get()["paths"]?[path]?[method]?["parameters"]?.elements

@@ -80,7 +80,9 @@ import Testing
         return (valid, invalid)
     }
 
-    @Test(arguments: RouteEntry.all.indices) func `match what the handler accepts`(index: Int) throws {
+    @Test(arguments: RouteEntry.all.indices) func `parameter schemas match what the handlers accept`(
+        index: Int
+    ) throws {
         let route = RouteEntry.all[index]
         let samples = try samples(of: route)
         for parameter in route.parameters {

@@ -57,7 +57,7 @@ import Testing
 }
 
 @Suite struct BackupDownloadsTests {
-    @Test func `downloads are limited, and a disconnect frees one`() throws {
+    @Test func `concurrent downloads are limited, and a disconnect frees a slot`() throws {
         let harness = try ComponentHarness()
         let queue = try Mailbox<BackupCommand>(capacity: 64)
         let downloads = BackupDownloads(

@@ -36,7 +36,7 @@ import Testing
         return endpoint
     }
 
-    @Test func `the findings of a source reach the client`() throws {
+    @Test func `a diagnostic source's findings appear in the /doctor response`() throws {
         let harness = try ComponentHarness()
         let endpoint = makeEndpoint(harness, stats: [ClockStats(correction: .seconds(3_600))])
         let (_, handle) = try harness.request(.get, "/doctor")

@@ -98,7 +98,7 @@ private final class RunningNode {
         withExtendedLifetime(directory) {}
     }
 
-    @Test func `the loop and its components are released, even with open streams`() throws {
+    @Test func `the loop and its components are deallocated even with open streams`() throws {
         let directory = try TemporaryDirectory()
         weak var environment: NodeEnvironment?
         var clients: [Int32] = []

@@ -42,7 +42,7 @@ import Testing
         #expect(try send().isAdmitted)
     }
 
-    @Test func `a watch counts until its request ends`() throws {
+    @Test func `a watch counts against the limit until its request ends`() throws {
         setLimits { $0.watches = 1 }
         let (first, second, third) = (try send().handle, try send().handle, try send().handle)
         #expect(limits.mayBegin(.watch, on: first, RequestTraits()))

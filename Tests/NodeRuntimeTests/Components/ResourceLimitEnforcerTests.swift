@@ -71,7 +71,7 @@ import Testing
         }
     }
 
-    @Test func `a peer's shortage counts until its report expires`() {
+    @Test func `a peer's resource pressure blocks writes until its report expires`() {
         let shortage = ResourcePressure(kind: .memory, node: "n2", current: 99 << 20, threshold: 100 << 20)
         resources.recordPeerStatus(Array(shortage.query.utf8), from: NodeID(2))
         check()
