@@ -87,7 +87,8 @@ private struct Client {
         // A new request on a connection ends its previous one.
         #expect(use.ask(limits, at: 1, on: 2) == nil)
         #expect(begin(.watch, 5) == nil)
-        // A request that waited and now streams no longer counts as a waiter.
+        // A long poll that has become a stream counts against the watch limit, and no longer against the
+        // waiter limit.
         open = []
         #expect(begin(.watch, 3) == nil && begin(.waiter, 6) == nil)
     }

@@ -7,7 +7,8 @@ import Telemetry
 struct BenchResult {
     var operation: BenchOperation
     var connections: Int
-    /// The target rate in requests per second; nil for a closed loop.
+    /// The target rate in requests per second; nil if each connection sends its next request as soon as it
+    /// has a response.
     var rate: Double?
     /// The length of the measurement window.
     var elapsed = Instant.TimeAmount.zero
@@ -110,7 +111,7 @@ struct CPUTimeSampler {
         self.window = window
     }
 
-    /// Takes a sample if the window has started or ended.
+    /// Samples the CPU times if the measurement window has just started or ended.
     mutating func sampleIfDue(at now: Instant) {
         if first == nil && now >= window.lowerBound { first = reading() }
         if last == nil && now >= window.upperBound { last = reading() }
@@ -121,13 +122,13 @@ struct CPUTimeSampler {
         first == nil ? window.lowerBound : last == nil ? window.upperBound : .never
     }
 
-    /// Stores the differences between the two samples in `result`.
+    /// Stores the elapsed time and the CPU time used during the measurement window in `result`.
     mutating func finish(_ result: inout BenchResult, at now: Instant) {
         sampleIfDue(at: now)
         guard let first else { return }
         let last = self.last ?? reading()
-        // The elapsed time is the window's length, because only requests in the window count. The CPU samples
-        // may be taken slightly later.
+        // Report the nominal length of the measurement window, because only requests inside it count. The CPU
+        // samples may have been taken slightly later.
         result.elapsed = window.upperBound - window.lowerBound
         if !pids.isEmpty { result.serverTime = last.server - first.server }
         result.clientTime = last.client - first.client

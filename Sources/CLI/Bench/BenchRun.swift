@@ -12,7 +12,7 @@ struct BenchTarget {
     var address: String
     /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
     var host: [UInt8]
-    /// Nil for plain HTTP.
+    /// The TLS settings; nil for plain HTTP.
     var tls: BenchTLSContext?
 
     init(_ endpoint: Endpoint, _ environment: Environment = .process) throws(CommandFailure) {
@@ -65,7 +65,7 @@ struct BenchRun: ~Copyable {
     private var result: BenchResult
     private var schedule: RequestSchedule
     private var window: Range<Instant>
-    /// The next key to store while loading.
+    /// The number of the next key to write while preloading the keys; nil at other times.
     private var loading: Int?
     private var progress = ProgressReporter()
 
@@ -155,9 +155,9 @@ struct BenchRun: ~Copyable {
         progress.show("\(operation):", count, "requests", until: window.upperBound)
     }
 
-    /// Whether there is nothing left to send. With a fixed rate, requests scheduled inside the measurement
-    /// window are still sent and counted for up to one request timeout after the window ends. Dropping them
-    /// would hide the stall that delayed them.
+    /// Whether there is nothing left to send. At a fixed rate, overdue requests are still sent for up to one
+    /// request timeout after the measurement window ends. Dropping them would hide the server stall that
+    /// delayed them.
     private func isFinished(_ now: Instant) -> Bool {
         if let loading { return loading == workload.keys || now >= window.upperBound }
         return now >= window.upperBound && schedule.next(now) == nil
@@ -166,8 +166,8 @@ struct BenchRun: ~Copyable {
     // MARK: Sending
 
     private mutating func dispatch(_ operation: BenchOperation, at now: Instant) {
-        // At most one iteration per idle connection, so that a connection that fails immediately can't block
-        // the loop.
+        // Try each idle connection at most once, so that a connection that fails immediately can't cause an
+        // endless loop.
         for _ in 0..<idle.count {
             guard let index = idle.last else { return }
             guard let connection = connections[index] else {

@@ -93,8 +93,8 @@ final class BenchTLSSession {
         transfer(SSL_write(pointer, bytes.baseAddress, Int32(clamping: bytes.count)))
     }
 
-    /// Reads one TLS record; the buffer must be large enough for it. Later records stay in the socket, so
-    /// that the poller reports them.
+    /// Reads one TLS record, which must fit in `buffer`. Later records stay in the socket rather than in
+    /// OpenSSL's buffer, so that the poller still reports them as readable.
     func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
         transfer(SSL_read(pointer, buffer.baseAddress, Int32(clamping: buffer.count)))
     }

@@ -1,5 +1,5 @@
-// Benchmarks the two ends of a link in two threads, over UDP on the loopback interface: throughput, latency
-// and CPU cost.
+// Benchmarks a link, Parley's datagram messaging channel between two nodes. The two ends run in two threads,
+// over loopback UDP. Measures throughput, latency and CPU cost.
 
 import Links
 import Platform
@@ -23,7 +23,7 @@ struct LinkBenchmark: Sendable {
     /// The statistics of one end of the link.
     struct Stats: Sendable {
         var messages = 0
-        /// The number of sends that were rejected because the link was full.
+        /// The number of sends that were rejected because the link's send buffer was full.
         var rejected = 0
         var cpuTime = Instant.TimeAmount.zero
         var datagrams = 0
@@ -76,8 +76,8 @@ struct LinkBenchmark: Sendable {
 
 /// One end of the link, which runs in its own thread.
 struct LinkBenchmarkPeer: ~Copyable, Sendable {
-    /// The maximum number of fair-loss messages sent per iteration; more would only overflow the receiver's
-    /// buffer.
+    /// The maximum number of unacknowledged (fair-loss) messages sent per loop iteration. More would only
+    /// overflow the receiver's buffer.
     private static let maxBurst = 512
 
     private let benchmark: LinkBenchmark

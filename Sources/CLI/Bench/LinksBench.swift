@@ -7,7 +7,7 @@ import Platform
 import Primitives
 import Telemetry
 
-/// Measures links between two threads of this machine.
+/// Benchmarks Parley's datagram messaging (links) between two threads on this machine.
 struct LinksBench: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "links",

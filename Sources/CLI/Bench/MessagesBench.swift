@@ -107,7 +107,8 @@ struct MessagesBench: ParsableCommand {
             var due: [Instant] = []
             while due.count < batch, let since = schedule.take(now) { due.append(since) }
             guard !due.isEmpty else {
-                // Sleep for at least a millisecond, so that the messages due by then form a batch.
+                // Sleep for at least a millisecond, so that the messages that become due meanwhile are sent
+                // together.
                 usleep(UInt32(max(1_000, (next - now).nanoseconds / 1_000)))
                 continue
             }
@@ -126,7 +127,8 @@ struct MessagesBench: ParsableCommand {
             }
             sent.rejected += rejected
             sent.messages += due.count - rejected
-            // The link is full, so back off briefly.
+            // Some messages were rejected because the send buffer between the nodes is full, so back off
+            // briefly.
             if rejected > 0 { usleep(1_000) }
         }
         return sent
@@ -217,7 +219,8 @@ private struct InboxReader: ~Copyable, Sendable {
                 stats.received += times.count
                 for time in times { stats.latency.record(UInt64(max(0, now.nanoseconds - time))) }
                 guard let expected = stats.expected else { return false }
-                // After a second without messages, those not yet received count as lost.
+                // Stop when all messages have arrived, or after a one-second poll that returned none. The
+                // missing messages count as lost.
                 return stats.received >= expected || times.isEmpty
             }
             if isOver { return }

@@ -14,13 +14,13 @@ enum ProcessTimes {
             String(decoding: bytes, as: UTF8.self), ticksPerSecond: max(1, sysconf(Int32(_SC_CLK_TCK))))
     }
 
-    /// Returns the total for these processes; those that have exited count as zero.
+    /// Returns the total CPU time of these processes. A process that has exited counts as zero.
     static func used(by pids: [Int32]) -> Instant.TimeAmount {
         pids.reduce(.zero) { $0 + (used(by: $1) ?? .zero) }
     }
 
-    /// Parses fields 14 and 15 of proc(5)'s `stat`, counting from the end of the name, which may contain
-    /// spaces and parentheses.
+    /// Returns the user plus system CPU time from the text of `/proc/PID/stat` (fields 14 and 15). Fields are
+    /// counted from the end of the process name, which may contain spaces and parentheses.
     static func parse(_ text: String, ticksPerSecond: Int) -> Instant.TimeAmount? {
         guard let bracket = text.lastIndex(of: ")") else { return nil }
         let fields = text[bracket...].split(separator: " ")

@@ -6,13 +6,15 @@ import Primitives
 
 /// The send schedule of a benchmark.
 struct RequestSchedule {
-    /// Nanoseconds between arrivals; nil for a closed loop.
+    /// The nanoseconds between scheduled requests; nil if each request follows the previous response (closed
+    /// loop).
     private let interval: Double?
     private let start: Instant
     private let end: Instant
     private var arrivals = 0
 
-    /// `rate` is in requests per second; with nil, each connection sends as soon as it has a response.
+    /// Creates a schedule of `rate` requests per second. If `rate` is nil, each connection sends as soon as
+    /// it has a response.
     init(rate: Double?, start: Instant, end: Instant) {
         interval = rate.map { 1e9 / $0 }
         self.start = start

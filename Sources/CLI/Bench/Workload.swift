@@ -33,7 +33,7 @@ struct Workload {
 
     private var generator: SeededRandom
     private let keyTexts: [[UInt8]]
-    /// The values as sent: base64 for etcd.
+    /// The values to write, already encoded for the API (base64 for etcd).
     private let values: [[UInt8]]
     private let rangeEnd: [UInt8]
 
@@ -59,8 +59,8 @@ struct Workload {
             return encode(
                 Array((prefix + String(repeating: "0", count: max(0, 8 - digits.count)) + digits).utf8))
         }
-        // Values are random letters, which compress poorly, so that compression on the network or disk can't
-        // inflate the results.
+        // Values are random letters, which compress poorly, so that network or disk compression can't make
+        // the results look better.
         let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
         values = (0..<16).map { _ in
             let value = (0..<valueSize).map { _ in letters[Int(generator.next(below: 64))] }

@@ -86,8 +86,8 @@ package struct Environment: Sendable {
         Environment { [lookUp] name in names.contains(name) ? nil : lookUp(name) }
     }
 
-    /// Returns the flag's value, or else the variable's, or else nil. An invalid variable is a usage error
-    /// that names it.
+    /// Returns the flag's value, or else the value of the environment variable `name`, or else nil. Throws a
+    /// usage error that names the variable if its value is invalid.
     package func value<Value: ExpressibleByArgument>(
         _ flag: Value?, _ name: String
     ) throws(CommandFailure) -> Value? {
@@ -132,7 +132,8 @@ package struct Environment: Sendable {
         }
     }
 
-    /// Values separated by commas, from the flags or else from the variable.
+    /// Returns the comma-separated values of `flags` or, if there are no flags, of the environment variable
+    /// `name`.
     package func list(_ flags: [String], _ name: String) -> [String] {
         let texts = flags.isEmpty ? [self[name] ?? ""] : flags
         return texts.flatMap { $0.split(separator: ",") }.map { $0.trimmingWhitespace() }.filter {

@@ -1,12 +1,13 @@
 package import ParleyClient
 
-/// The environment of a command that `parley` runs for the user. The command gets the endpoints and the
-/// credential from this process's flags, unless environment variables already specify them.
+/// The environment of a child command that `parley` runs for the user. It passes on the endpoints and the
+/// credential given by this process's flags, unless environment variables already specify them.
 package struct ChildEnvironment {
     /// The differences from this process's environment; nil removes a variable.
     package private(set) var changes: [String: String?] = [:]
 
-    /// `endpoints` are the endpoints of this process's client, including their credential.
+    /// Creates the child's environment with the extra `variables`. `endpoints` are the ones that this
+    /// process's client uses, including their credential.
     package init(
         _ variables: [(name: String, value: String)], fencingToken: UInt64? = nil, endpoints: [Endpoint],
         parent: Environment = .process
@@ -18,10 +19,11 @@ package struct ChildEnvironment {
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }
-        // Scripts may read the credential from PARLEY_TOKEN directly, so that variable is overwritten only
-        // when there is a fencing token to pass.
+        // `PARLEY_TOKEN` can hold either a credential or a fencing token. Scripts may read the credential
+        // from it directly, so replace that credential only when there is a fencing token to pass.
         if fencingToken != nil || parent.credentialVariable != CredentialVariable.legacy {
-            // If the environment has no credential, the endpoint keeps the credential that it already has.
+            // Look up the credential in the parent's environment. If there is none, the endpoint keeps its
+            // current credential.
             let authenticated = try? parent.authenticated([endpoints[0]], tokenFile: nil)
             if let endpoint = authenticated?.first { pass(credentialOf: endpoint, parent) }
         }
@@ -43,7 +45,8 @@ package struct ChildEnvironment {
 
     package mutating func set(_ name: String, _ value: String?) { changes.updateValue(value, forKey: name) }
 
-    /// Returns the `NAME=value` entries for `posix_spawn`, given this process's own.
+    /// Returns the child's `NAME=value` entries for `posix_spawn`: the `inherited` entries with `changes`
+    /// applied.
     package func lines(inheriting inherited: [String] = Spawn.inheritedEnvironment()) -> [String] {
         let retained = inherited.filter { line in
             changes.index(forKey: String(line.prefix { $0 != "=" })) == nil

@@ -18,8 +18,8 @@ package final class ChildProcess {
         let input = try Pipe.make()
         let output = try Pipe.make()
         for number in [output.readEnd.number, output.writeEnd.number] {
-            // A child node must never block until this process reads its log. With a non-blocking pipe, the
-            // node drops lines instead.
+            // Make the pipe non-blocking, so that a child node drops log lines instead of stalling when this
+            // process is slow to read them.
             try systemCall("fcntl") { fcntl(number, F_SETFL, O_NONBLOCK) }
         }
         let (reading, writing) = (input.readEnd.number, output.writeEnd.number)

@@ -11,7 +11,8 @@ package enum ExitStatus: Int32 {
     case notFound = 3
     /// A write's precondition failed.
     case preconditionFailed = 4
-    /// The cluster is unavailable, or the outcome of a write or of a history check is unknown.
+    /// The cluster is unavailable, or a write's outcome is unknown, or a linearizability check was
+    /// inconclusive.
     case unavailable = 5
     /// A lock or other resource was not acquired in time (`EX_TEMPFAIL` in sysexits).
     case notAcquired = 75

@@ -1,4 +1,4 @@
-// Rules that hold for the options of every command, derived from their declarations.
+// Inspects the declared options of any command, for checks that apply to all commands.
 
 package import ArgumentParser
 import JSON
@@ -15,7 +15,8 @@ package struct CommandOption {
     /// The equivalent environment variable of `parley serve`.
     package var variable: String { "PARLEY_" + name.uppercased().map { $0 == "-" ? "_" : $0 } }
 
-    /// The options of a command. This takes milliseconds, so ordinary command lines avoid it.
+    /// Returns the options that a command declares. This takes milliseconds, so it is called only when a
+    /// warning may be needed.
     package static func all(of command: any ParsableArguments.Type) -> [CommandOption] {
         let arguments = (try? JSONValue(parsing: command._dumpHelp()))?["command"]?["arguments"]?.elements
         return (arguments ?? []).compactMap { argument in
@@ -28,10 +29,10 @@ package struct CommandOption {
     }
 }
 
-/// Finds options that are given more than once, for which the parser silently keeps only the last value.
+/// Finds options that are given more than once, of which the parser silently keeps only the last value, even
+/// if the value is a comma-separated list.
 ///
-/// A repetition causes a warning, not an error, because scripts repeat an option to override their defaults.
-/// This also applies to options that take a comma-separated list.
+/// A repetition is only a warning, because scripts repeat an option to override their defaults.
 package enum RepeatedOptions {
     /// Returns a warning for each repeated option. `options` is called only if an option name occurs twice.
     package static func warnings(for arguments: [String], options: () -> [CommandOption]) -> [String] {

@@ -1,5 +1,5 @@
-// Finds a command's credential. It is never passed as an argument, which every user of the machine could
-// read.
+// Finds a client command's credential in a file or the environment. A credential is never a command-line
+// argument, because every user of the machine can read those.
 
 import Glibc
 import ParleyClient
@@ -14,8 +14,8 @@ package enum CredentialVariable {
     /// The legacy variable, which may hold either a credential or a fencing token. A numeric value is a
     /// fencing token.
     package static let legacy = "PARLEY_TOKEN"
-    /// Set if a parent `parley` process set the ``token`` variable. Credential variables that the script sets
-    /// itself then take precedence over ``token``.
+    /// Set if ``token`` was set by a parent `parley` process rather than by the user. Any other credential
+    /// variable that the child script sets then takes precedence over ``token``.
     package static let inherited = "PARLEY_AUTH_INHERITED"
 }
 
@@ -25,7 +25,7 @@ extension Environment {
         without(CredentialVariable.token, CredentialVariable.legacy, CredentialVariable.file)
     }
 
-    /// `PARLEY_TOKEN`, unless it holds a fencing token.
+    /// The credential in `PARLEY_TOKEN`; nil if that variable is unset or holds a numeric fencing token.
     var legacyToken: String? {
         self[CredentialVariable.legacy].flatMap { UInt64($0) == nil ? $0 : nil }
     }
@@ -99,7 +99,8 @@ enum TokenFile {
     }
 }
 
-/// A path that stays valid in another working directory. Symbolic links are kept, since rotation swaps them.
+/// Returns an absolute form of `path`. Symbolic links are not resolved, because token rotation may repoint
+/// them.
 func absolutePath(_ path: String) -> String {
     guard !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
     defer { free(directory) }

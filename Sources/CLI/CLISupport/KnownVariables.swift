@@ -10,7 +10,7 @@ package enum KnownVariables {
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY",
     ]
 
-    /// Variables that Parley passes to the commands that it runs, or that its tests set.
+    /// Variables that Parley sets for its child commands, or that Parley's tests set.
     private static let inherited: Set = [
         "PARLEY_LOCK", "PARLEY_ELECTION", "PARLEY_SEMAPHORE", "PARLEY_FENCE", "PARLEY_FENCING_TOKEN",
         "PARLEY_LEASE", "PARLEY_EVENT", "PARLEY_KEY", "PARLEY_REVISION", "PARLEY_JOB", "PARLEY_PART",
@@ -50,8 +50,8 @@ package enum KnownVariables {
     private static func suggestion(for name: String, among settings: [String]) -> String? {
         let arguments = name.split(separator: "_").dropFirst()
         if arguments == ["PORT"] { return "PARLEY_LISTEN" }
-        // Find settings whose name has the same words, or one word more or fewer. This catches
-        // PARLEY_CLUSTER_KEY and PARLEY_TLS_CERT_FILE.
+        // Suggest settings whose names have the same words, or differ by one extra or missing word. This
+        // catches mistakes such as PARLEY_CLUSTER_KEY and PARLEY_TLS_CERT_FILE.
         let similar = settings.filter { setting in
             let other = setting.split(separator: "_").dropFirst()
             return Set(other) == Set(arguments.filter { $0 != "FILE" && $0 != "PATH" }) || other == arguments

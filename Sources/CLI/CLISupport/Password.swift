@@ -2,11 +2,11 @@
 package struct Password {
     /// The password without a byte order mark or carriage return. Spaces are significant.
     package let text: String
-    /// The unmodified line, if it differs from `text`. Earlier releases used the unmodified line as the
-    /// password.
+    /// The unmodified input line, if it differs from `text`. It is kept because earlier releases used the
+    /// unmodified line as the password.
     package let verbatim: String?
 
-    /// `line` does not include the line feed.
+    /// Creates a password from one input line without its line feed.
     package init(line: [UInt8]) throws(CommandFailure) {
         // Reject UTF-16: one byte of a UTF-16 character can equal a line feed, so the line may have been cut
         // short.

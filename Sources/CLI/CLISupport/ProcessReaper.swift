@@ -12,8 +12,8 @@ package final class ProcessReaper: Sendable {
     /// The hidden subcommand that starts this executable as the reaper.
     package static let commandName = "guardian"
 
-    /// A message to the reaper: a command is about to start (process 0), has this process ID, or has exited
-    /// (-1).
+    /// A message to the reaper about one command. `process` is 0 if the command is about to start, its
+    /// process ID once it has started, and -1 after it has exited.
     private struct Message {
         static let size = 8
         var number: Int32
@@ -42,7 +42,8 @@ package final class ProcessReaper: Sendable {
         ) { actions in
             posix_spawn_file_actions_adddup2(&actions, end, STDIN_FILENO)
             posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO)
-            // A reader of this program's standard error must not have to wait for the reaper to exit.
+            // Don't let the reaper inherit standard error. A reader of that pipe would otherwise see no end
+            // of file until the reaper exits.
             posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0)
         }
         readiness = Mutex(readyPipe.takeReadEnd())
@@ -50,13 +51,13 @@ package final class ProcessReaper: Sendable {
     }
 
     deinit {
-        // No command is running any more.
+        // Kill the reaper, because no command is left for it to supervise.
         kill(process, SIGKILL)
         waitpid(process, nil, 0)
     }
 
-    /// Returns an ID for a command that is about to start, and the marker for its environment. Waits until
-    /// the reaper is ready, so that no command runs unsupervised.
+    /// Returns an ID for a command that is about to start, and a marker to put in its environment so that its
+    /// descendants can be found. Waits until the reaper is ready, so that no command runs unsupervised.
     package func registerCommand() throws(SystemError) -> (number: Int32, mark: String) {
         try readiness.withLock { end throws(SystemError) in
             guard end >= 0 else { return }

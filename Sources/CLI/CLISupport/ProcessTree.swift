@@ -6,7 +6,8 @@ import Primitives
 /// by a marker in their environment. The marker also finds processes whose parent and process group have
 /// changed.
 package struct ProcessTree {
-    /// The environment variable with the markers of all commands that a process descends from.
+    /// The environment variable that marks a process's ancestry. It holds one unique marker for each
+    /// supervised command that the process descends from.
     package static let variable = "PARLEY_RUN"
     /// The time between SIGTERM and SIGKILL.
     private static let gracePeriod = Instant.TimeAmount.milliseconds(300)
@@ -27,10 +28,10 @@ package struct ProcessTree {
 
     /// The commands' process IDs, and the markers that identify their descendants.
     private let commands: [(process: pid_t, mark: [UInt8])]
-    /// Descendants found earlier, whose parents may have exited since.
+    /// Descendants found by earlier scans. They are remembered because their parents may have exited since.
     private var found: Set<Identity> = []
 
-    /// `process` is 0 if the process ID is unknown.
+    /// Tracks the descendants of `commands`. A command's `process` is 0 if its process ID is unknown.
     package init(_ commands: [(process: pid_t, mark: String)]) {
         self.commands = commands.map { ($0.process, Array($0.mark.utf8)) }
     }
@@ -42,8 +43,8 @@ package struct ProcessTree {
     package mutating func terminate() {
         let startedAt = Clock.now()
         var signaled: Set<Identity> = []
-        // Scanning all processes is slow on a busy machine, so first signal those found through their
-        // parents.
+        // Start with the descendants that can be found through parent links, because scanning all processes
+        // is slow on a busy machine.
         var living = findByParent()
         while Clock.now() < startedAt + Self.killTimeout {
             let isLate = Clock.now() >= startedAt + Self.gracePeriod
@@ -109,10 +110,10 @@ package struct ProcessTree {
         return commands.contains { environment.firstRange(of: $0.mark) != nil }
     }
 
-    /// Returns nil if the process has exited or is a zombie.
+    /// Reads a process's entry in `/proc`. Returns nil if the process has exited or is a zombie.
     private static func entry(_ process: pid_t) -> Entry? {
-        // "7 (its (name)) S 1 7 …": state, parent and group follow the last parenthesis; the start time is
-        // the twentieth field after it.
+        // The stat line looks like `7 (name) S 1 7 …`, and the name may contain parentheses. The state,
+        // parent and process group follow the last `)`, and the start time is the twentieth field after it.
         guard let text = contents("/proc/\(process)/stat"), let end = text.lastIndex(of: UInt8(ascii: ")"))
         else { return nil }
         let fields = String(decoding: text[(end + 1)...], as: UTF8.self).split(separator: " ")

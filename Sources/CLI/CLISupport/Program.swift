@@ -6,11 +6,12 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// A command whose arguments may contain arbitrary bytes. Other commands reject invalid UTF-8, which they
-/// would have to alter.
+/// Marks a command whose arguments may contain arbitrary bytes. Other commands reject arguments that are not
+/// valid UTF-8.
 package protocol AcceptsRawBytes {}
 
-/// A command with a log of its own, where warnings about its settings belong.
+/// A command that writes warnings about its settings to its own log, instead of having them printed to
+/// standard error.
 package protocol LogsWarnings {
     /// Runs the command. The command removes from `warnings` the ones that it has logged; the remaining ones
     /// are printed when it ends.
@@ -18,10 +19,11 @@ package protocol LogsWarnings {
 }
 
 package enum Program {
-    /// Runs the command that this process was started with, then exits. With `isVerdict`, the exit code is
-    /// the result of a check, so the command continues even after its output is closed. `node` is the command
-    /// whose options can also be set as environment variables; if it is given, unknown variables are
-    /// reported.
+    /// Runs the command that this process was started with, then exits.
+    ///
+    /// Set `isVerdict` if the exit code reports the result of a check: the command then continues even if its
+    /// output is closed. If `node` is given, `PARLEY_*` variables that match neither its options nor a client
+    /// setting cause a warning.
     package static func main(
         _ root: any ParsableCommand.Type, node: (any ParsableCommand.Type)? = nil, isVerdict: Bool = false
     ) -> Never {
@@ -63,8 +65,8 @@ package enum Program {
             {
                 throw CommandFailure.usage("\"\(Terminal.printable(argument.rawBytes))\" is not UTF-8")
             }
-            // A hidden subcommand is only started by another parley command, which has already printed the
-            // warnings.
+            // Skip the warnings for a hidden subcommand. Only another `parley` command starts one, and that
+            // command has already printed them.
             var warnings = type(of: command).configuration.shouldDisplay ? warnings + repeated : []
             func printWarnings() { for text in warnings { errors("parley: warning: \(text)\n") } }
             if let command = command as? any LogsWarnings {

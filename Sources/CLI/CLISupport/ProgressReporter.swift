@@ -31,8 +31,8 @@ package struct ProgressReporter: Sendable {
     /// Whether the next update is due.
     package var isDue: Bool { write != nil && Clock.now() >= next }
 
-    /// Reports the amount done (in bytes if there is no unit) and the remaining time, if known. The rate is
-    /// measured from the last call with `done` equal to 0.
+    /// Reports the amount done and the remaining time, if known. Without a `unit` the amount is in bytes. The
+    /// rate is measured from the last call in which `done` was 0.
     package mutating func show(
         _ label: String, _ done: Int, of total: Int? = nil, _ unit: String? = nil, until end: Instant? = nil
     ) {
@@ -74,7 +74,7 @@ package struct ProgressReporter: Sendable {
         return try result.get()
     }
 
-    /// Tells the reporting thread that the call has returned.
+    /// Tells the progress reporting thread that the blocking call has returned.
     private final class Completion: Sendable {
         let event: EventFD
         let isDone = Atomic(false)
@@ -86,14 +86,14 @@ package struct ProgressReporter: Sendable {
 // MARK: - Formatting
 
 extension ProgressReporter {
-    /// As in `exported 120,000 of 400,000 keys, 24,000/s, 12s left`.
+    /// Formats a progress line, such as `exported 120,000 of 400,000 keys, 24,000/s, 12s left`.
     static func format(
         _ label: String, _ done: Int, of total: Int?, _ unit: String?, after elapsed: Instant.TimeAmount,
         remaining: Instant.TimeAmount?
     ) -> String {
         let formatted = unit == nil ? size : grouped
         var text = "\(label) \(formatted(done))"
-        // Concurrent writes may push the amount done beyond the total.
+        // Omit a total that has been exceeded, which happens if other clients write during the operation.
         let total = total.flatMap { $0 >= done ? $0 : nil }
         if let total { text += " of \(formatted(total))" }
         if let unit { text += " \(unit)" }
@@ -107,7 +107,7 @@ extension ProgressReporter {
         return text
     }
 
-    /// As in `measuring: 3s of 5s`.
+    /// Formats the elapsed time, such as `measuring: 3s of 5s`.
     static func format(_ label: String, for elapsed: Instant.TimeAmount, of total: Instant.TimeAmount?)
         -> String
     {
@@ -117,7 +117,7 @@ extension ProgressReporter {
         return "\(label): \(seconds(elapsed))" + (total.map { " of \(seconds($0))" } ?? "")
     }
 
-    /// As in `1,234,567`.
+    /// Formats a number with thousands separators, such as `1,234,567`.
     private static func grouped(_ number: Int) -> String {
         let digits = String(number)
         var text = ""
@@ -140,13 +140,14 @@ extension ProgressReporter {
 
 // MARK: - Status line
 
-/// The last line of the terminal on standard error. It is erased with spaces, so no escape codes are needed.
+/// A progress line on standard error that is redrawn in place. It is erased by overwriting it with spaces, so
+/// no terminal escape codes are needed.
 enum StatusLine {
     private static let blanks: StaticString =
         "                                                                                "
 
-    // Used by one thread at a time: a second thread draws the line only while the first is blocked in a call.
-    // The signal handler also uses it, just before the process exits.
+    // The length of the displayed line. It needs no lock: the progress thread draws only while the calling
+    // thread is blocked, and the signal handler uses it only just before the process exits.
     nonisolated(unsafe) private static var length = 0
 
     /// Whether standard error is a terminal that supports carriage returns.
@@ -185,8 +186,8 @@ enum StatusLine {
     }
 
     private static var columns: Int {
-        // A tuple with the layout of `winsize`. That type is avoided because Swift may import it from a C
-        // module other than Glibc.
+        // Use a tuple with the layout of C's `winsize`, because Swift may attribute that struct to a C module
+        // other than Glibc.
         var size: (rows: UInt16, columns: UInt16, width: UInt16, height: UInt16) = (0, 0, 0, 0)
         let isKnown = withUnsafeMutablePointer(to: &size) { ioctl(STDERR_FILENO, UInt(TIOCGWINSZ), $0) == 0 }
         return isKnown && size.columns > 0 ? Int(size.columns) : 80

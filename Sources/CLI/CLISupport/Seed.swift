@@ -12,5 +12,5 @@ package struct Seed: ExpressibleByArgument {
     }
 }
 
-/// As in `0x2a`.
+/// Formats a seed in hexadecimal, such as `0x2a`.
 package func hex(_ seed: UInt64) -> String { "0x" + String(seed, radix: 16) }

@@ -93,7 +93,7 @@ package enum Spawn {
     }
 }
 
-/// Both ends of a pipe, neither of which other children inherit.
+/// Both ends of a pipe. They are close-on-exec, so unrelated child processes don't inherit them.
 package struct Pipe: ~Copyable {
     package let readEnd: Descriptor
     package let writeEnd: Descriptor

@@ -5,8 +5,8 @@ import ParleyClient
 package import Platform
 
 package enum Terminal {
-    /// Whether the program continues after its standard output is closed, because its exit code is the
-    /// result.
+    /// Whether the program keeps running after its standard output is closed. Set for checks that report
+    /// their result through the exit code.
     // Safe without a lock: the variable is set before any other thread starts.
     nonisolated(unsafe) static var continuesOnBrokenPipe = false
 
@@ -35,7 +35,7 @@ package enum Terminal {
         }
     }
 
-    /// Writes to standard output without exiting on failure, for callers that must release something first.
+    /// Writes to standard output without exiting on failure, for callers that must clean up before they exit.
     /// Returns false if the reader has closed the pipe.
     @discardableResult
     package static func tryWrite(_ bytes: [UInt8]) throws(CommandFailure) -> Bool {

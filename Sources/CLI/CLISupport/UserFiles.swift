@@ -39,7 +39,8 @@ package struct OutputFile: ~Copyable {
     /// flush.
     private static var flushChunkBytes: Int { 512 << 10 }
 
-    /// `-` is standard output. A symbolic link is kept, and its target is written.
+    /// Opens the output file; `-` means standard output. If `path` is a symbolic link, the link is kept and
+    /// its target is written.
     package init(_ path: String) throws(SystemError) {
         var status = stat()
         let isStandardOutput = Self.isStandardOutput(path)
@@ -56,7 +57,7 @@ package struct OutputFile: ~Copyable {
         // earlier release.
         FilePermissions.closeToOthers(descriptor: number)
         if !isSpecialFile {
-            // Two commands that wrote the same file at once would mix their bytes.
+            // Lock the file, because two commands that wrote it at once would mix their bytes.
             let isLocked = flock(number, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK
             guard !isLocked, Self.isSame(name, number) else { throw SystemError(code: EBUSY, call: "flock") }
             try opened.resize(to: 0)
@@ -83,7 +84,7 @@ package struct OutputFile: ~Copyable {
             && (named.st_dev, named.st_ino) == (opened.st_dev, opened.st_ino)
     }
 
-    /// Follows symbolic links, also to a file that does not exist yet.
+    /// Returns the path that `path` resolves to through symbolic links, even if that file does not exist yet.
     private static func target(of path: String) -> String {
         var (path, buffer) = (path, [CChar](repeating: 0, count: 4_096))
         for _ in 0..<40 {
@@ -114,7 +115,8 @@ package struct OutputFile: ~Copyable {
     package mutating func finish() throws(SystemError) {
         let number = descriptor.number
         guard let temporaryPath else {
-            // Standard output may be a file. Pipes and most devices can't be synced.
+            // Sync anyway, because standard output may be redirected to a file. Ignore the errors from pipes
+            // and devices, which can't be synced.
             guard fsync(number) != 0, ![EINVAL, EROFS, ENOTSUP].contains(errno) else { return }
             throw SystemError(code: errno, call: "fsync")
         }

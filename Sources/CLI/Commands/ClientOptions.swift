@@ -47,8 +47,8 @@ package struct ClientOptions: ParsableArguments {
     /// times.
     private static let hasWarned = Atomic(false)
 
-    /// Creates a client from the options and the environment. `waiting` extends its timeout, for blocking
-    /// requests.
+    /// Creates a client from the options and the environment. `waiting` is added to the timeout, for requests
+    /// that block on the server.
     func client(
         _ environment: Environment = .process, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {

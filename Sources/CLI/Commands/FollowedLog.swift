@@ -6,8 +6,8 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// Prints the records that a request returns, starting after the ID `after`, and keeps polling if `follows`
-/// is set. `line` formats a record, given a function that returns its escaped fields.
+/// Prints the log records after the ID `after`, and keeps polling for more if `follows` is set. `line`
+/// formats one record; its argument looks up a field by name and escapes the value.
 func readLog(
     _ request: ParleyRequest, after: String?, limit: Int, follows: Bool, _ connection: ClientOptions,
     line: ((String) -> String) -> String

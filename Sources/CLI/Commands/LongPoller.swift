@@ -15,10 +15,10 @@ struct LongPoller {
     private let transport = CurlTransport()
     private let timeout: Instant.TimeAmount
     private var reconnection: Reconnection
-    /// One client for each node, which remembers that node's `Retry-After`.
+    /// A separate client for each node, so that each node's `Retry-After` is tracked separately.
     private var clients: [Endpoint: ClusterClient<CurlTransport>] = [:]
 
-    /// `wait` is the longest time for which any poll will ask a node to wait.
+    /// Creates a poller. `wait` is the longest time for which any poll will ask a node to wait.
     init(_ connection: ClientOptions, wait: Instant.TimeAmount = LongPoller.wait) throws(CommandFailure) {
         let client = try connection.client()
         timeout = client.timeout + wait
@@ -26,7 +26,8 @@ struct LongPoller {
             endpoints: client.endpoints, timeout: client.timeout, report: reportConnection)
     }
 
-    /// Sends a read until a node responds to it, or `deadline` has passed. Throws if it is rejected.
+    /// Repeats a read request until a node responds or `deadline` passes. Throws if a node rejects the
+    /// request.
     mutating func poll(
         _ request: ParleyRequest, until deadline: ContinuousClock.Instant? = nil
     ) throws(CommandFailure) -> ParleyResponse {

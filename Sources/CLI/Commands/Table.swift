@@ -8,22 +8,22 @@ import JSON
 import ParleyClient
 import Primitives
 
-/// The output options of a list.
+/// The output options of the commands that list items.
 struct TableOptions: ParsableArguments {
     @Flag(help: "Print a table even if standard output is not a terminal.") var table = false
 }
 
 /// The table layout of a list.
 struct Table {
-    /// The singular name of an item.
+    /// The singular noun for one listed item, such as "lock".
     let noun: String
     /// Each column's title and JSON path; `holder.owner` is a nested field.
     let columns: [(title: String, path: String)]
-    /// The field by which the summary line groups the items.
+    /// The JSON field by whose values the table's summary line counts the items.
     var state = "state"
     /// The labels for boolean values.
     var booleanLabels = (yes: "yes", no: "no")
-    /// The field that holds the items.
+    /// The name of the response's JSON field that holds the items.
     var items = "items"
     /// Whether the list is paginated.
     var hasPages = true

@@ -45,8 +45,8 @@ struct Parley: ParsableCommand {
 @main
 enum Main {
     static func main() {
-        // Defer SIGHUP before parsing the arguments, because parsing takes long enough for the signal to
-        // arrive.
+        // `serve` handles SIGHUP, which by default kills a process. Defer the signal now, because it could
+        // arrive while the arguments are still being parsed.
         if CommandLine.arguments.dropFirst().first == "serve" { SignalSource.deferHangUp() }
         enableOutboundCertificateChecks()
         Program.main(Parley.self, node: Serve.self)

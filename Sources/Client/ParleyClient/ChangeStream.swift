@@ -17,7 +17,7 @@ public final class ChangeStream {
 
     /// How one request ended.
     private enum RequestOutcome {
-        /// The node served it; the next request goes to the same node.
+        /// The node served the request. The next request goes to the same node.
         case completed
         /// The node failed, or is stopping.
         case failed(String)
@@ -136,8 +136,8 @@ public final class ChangeStream {
         var lastLine: ContinuousClock.Instant?
         let first = nextRevision
         var hasData = false
-        // If data arrived but no snapshot or revision was completed, the request's `wait` was too short, so
-        // increase it for the next request.
+        // If data arrived but no complete snapshot or revision did, the request's `wait` parameter cut the
+        // response short. Increase it for the next request.
         defer {
             if nextRevision != first {
                 waitTime = Self.shortWait
@@ -164,16 +164,16 @@ public final class ChangeStream {
                     hasData = hasData || json["items"] != nil || json["events"] != nil
                 }
                 input.removeFirst(start)
-                // After progress, end a request that has an increased `wait`, because a long wait delays the
-                // detection of an unresponsive node.
+                // If `wait` was increased and a revision has now been completed, end this request and return
+                // to the short wait. A long wait delays the detection of an unresponsive node.
                 if end == nil, waitTime > Self.shortWait, nextRevision != first { end = .success(.completed) }
                 return end == nil && input.count < Self.lineLimit
             }
         } catch {
             if let end { return try end.get() }
             guard error.kind == .timedOut else { return .failed(error.reason) }
-            // If a line was handled just now, the timeout may be due to a slow `body` callback, not to the
-            // node.
+            // If a line was handled within the last second, blame the timeout on a slow `body` callback
+            // rather than on the node.
             let isBusy = lastLine.map { ContinuousClock.now - $0 < .seconds(1) } ?? false
             return isBusy ? .completed : .failed("the node stopped responding")
         }
@@ -203,7 +203,7 @@ public final class ChangeStream {
         return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
     }
 
-    /// Records the stream's position.
+    /// Updates the revision from which the stream resumes, based on a received line.
     private func recordPosition(_ json: JSONValue) {
         if let bookmark = json.number("bookmark") { nextRevision = max(nextRevision ?? 0, bookmark + 1) }
         if let revision = json.number("revision"), json["events"] != nil, json["more"] == nil {

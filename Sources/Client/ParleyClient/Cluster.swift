@@ -151,7 +151,8 @@ extension ClusterClient {
         }
     }
 
-    /// Returns one entry per node: an endpoint may be another address of a listed member.
+    /// Removes duplicate entries for the same node. A configured endpoint may be another address of a listed
+    /// member.
     private func merged(_ nodes: [NodeStatus]) -> [NodeStatus] {
         var seen: [NodeStatus] = []
         for node in nodes {

@@ -25,12 +25,12 @@ public struct ClusterClient<ClientTransport: Transport> {
     }
 
     /// Sends the request and returns the first response with a status below 500. Follows one 307 redirect,
-    /// such as to a participant's home node.
+    /// such as to the node that holds a message inbox.
     ///
-    /// Writes pass the remaining time to the node as `timeout`, and the client waits a second longer, so that
+    /// A write passes the remaining time to the node as `timeout`. The client waits a second longer, so that
     /// the node can report the outcome.
     ///
-    /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 if the endpoints'
+    /// Within the timeout, a 429 is retried after its `Retry-After`, and a 401 is retried if the endpoints'
     /// ``TokenSource`` has a new token.
     public mutating func perform(_ request: ParleyRequest) throws(ClientError) -> ParleyResponse {
         try retrying(request, as: endpoints[preferred]) { client, request, timeout throws(ClientError) in
@@ -120,8 +120,8 @@ public struct ClusterClient<ClientTransport: Transport> {
         }
     }
 
-    /// Asks a node whether it has lost its quorum. A node without a quorum waits for a leader before it
-    /// rejects a request, so the request may time out without revealing that cause.
+    /// Asks a node whether it has lost its quorum, to explain a timeout. A node without a quorum first waits
+    /// for a leader, so a request can time out before the node reports that cause.
     private mutating func quorumFailure(
         at endpoint: Endpoint, until deadline: ContinuousClock.Instant
     ) -> String? {
@@ -169,9 +169,9 @@ public struct ClusterClient<ClientTransport: Transport> {
         transport.perform(request, at: endpoint, timeout: limit, connectTimeout: min(limit, .seconds(1)))
     }
 
-    /// Sends one attempt. For a read or an idempotent write, the remaining time is divided between this
-    /// endpoint and those not yet tried. Any other write gets all of the remaining time, because abandoning
-    /// it would leave its outcome unknown. The connect timeout is always divided.
+    /// Sends the request once, to one endpoint. A read or an idempotent write shares the remaining time with
+    /// the endpoints not yet tried. Any other write gets all of that time, because abandoning it would leave
+    /// its outcome unknown. The connect timeout is always shared.
     private mutating func attempt(
         _ request: ParleyRequest, at endpoint: Endpoint, remaining: Instant.TimeAmount, others: Int
     ) -> TransportResult {

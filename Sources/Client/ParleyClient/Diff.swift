@@ -26,7 +26,7 @@ extension ClusterClient {
             if let to { query.append(("to", to)) }
         }
         var request = ParleyRequest("GET", "", query: query)
-        // Prefixes are bytes, and need not be text.
+        // Encode the prefix separately, because it is arbitrary bytes and `query` takes only text.
         request = ParleyRequest("GET", "/diff" + request.target + "&prefix=" + percentEncoded(prefix))
         let response = try sendChecked(request)
         let json = try response.json()

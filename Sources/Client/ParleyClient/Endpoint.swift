@@ -1,6 +1,6 @@
 /// A node's base URL, without a trailing slash, and the credentials to use there.
 public struct Endpoint: Sendable, Hashable, CustomStringConvertible {
-    /// As in `http://127.0.0.1:7071`.
+    /// The base URL, such as `http://127.0.0.1:7071`.
     public let url: String
     /// Supplies the token for each request, if the token can change.
     public private(set) var tokenSource: TokenSource?

@@ -57,14 +57,15 @@ struct Failover {
             if isWrite && applied != "no" {
                 return decide(.unknownOutcome("\(endpoint): \(problem)", requestID: problem.requestID))
             }
-            // Keep the first error response, because later nodes often only repeat it.
+            // Keep the first error response, because the nodes tried later often only repeat the same error.
             self.problem = self.problem ?? problem
             reasons.append("\(endpoint): \(problem)")
             return .next
         }
     }
 
-    /// The write may have been applied, so try another node only if the request is idempotent.
+    /// Handles a write that may have been applied: tries another node only if the request is idempotent, and
+    /// otherwise fails.
     private mutating func decide(_ unknownOutcome: ClientError) -> Decision {
         guard isIdempotent else { return .fail(unknownOutcome) }
         self.unknownOutcome = self.unknownOutcome ?? unknownOutcome

@@ -26,7 +26,8 @@ extension ClusterClient {
             }
             return Self.report(rejected: errors, of: count)
         }
-        // The last line is the summary. The others need parsing only if a line failed.
+        // The response's last line is a summary. The other lines need parsing only if the summary reports a
+        // failure.
         let results = response.body.split(separator: UInt8(ascii: "\n"))
         guard let last = results.last.flatMap({ try? JSONValue(parsing: Array($0)) }),
             let applied = last.number("applied"), let failed = last.number("failed")

@@ -38,7 +38,7 @@ extension ParleyResponse {
 }
 
 extension Problem {
-    /// Extracts the problem from a response, even if its body is not JSON.
+    /// Creates a `Problem` (error details) from an error response, even if its body is not JSON.
     public init(_ response: ParleyResponse) {
         let json = try? response.json()
         let status = response.status

@@ -64,7 +64,7 @@ public struct ListPage: Sendable {
     public var items: [ListedItem]
     /// The cursor of the next page; nil on the last page.
     public var next: String?
-    /// The revision that all pages show.
+    /// The store revision at which every page of the listing is read.
     public var revision: Revision?
     /// The raw response body.
     public var body: [UInt8]
@@ -73,9 +73,10 @@ public struct ListPage: Sendable {
 }
 
 extension ClusterClient {
-    /// Stores a value under a key. `fences` is the value of the `fence` query parameter.
+    /// Stores a value under a key. `fences` lists the lock fencing tokens that must still be valid, in the
+    /// format of the `fence` query parameter.
     ///
-    /// Without a condition or fences, the request has an idempotency key, so it can be retried after an
+    /// Without a condition or fences, the request gets an idempotency key, so it can be retried after an
     /// unknown outcome and is still applied once.
     public mutating func put(
         _ key: [UInt8], _ value: [UInt8], if condition: Condition? = nil, under lease: KeyLease? = nil,

@@ -75,7 +75,8 @@ extension ClusterClient {
         return try Self.leaseInfo(try sendChecked(request))
     }
 
-    /// Revokes a lease. Returns the number of keys deleted or released with it, and the raw response body.
+    /// Revokes a lease. Returns the number of keys that were deleted or detached from the lease, and the raw
+    /// response body.
     public mutating func revoke(lease id: String) throws(ClientError) -> (keys: UInt64, body: [UInt8]) {
         let response = try sendChecked(ParleyRequest("DELETE", Self.path(id)))
         return (try response.json().requiredNumber("deleted_keys", in: response), response.body)

@@ -24,7 +24,8 @@ extension String {
                 index += length
             case .valid(let encoded):
                 let scalar = UTF8.decode(encoded)
-                // A character in the escape range is itself escaped, byte by byte.
+                // If valid input already contains one of the private-use characters that serve as escapes,
+                // escape its bytes too, so that it round-trips.
                 if scalar.value >= String.firstEscape {
                     encoded.forEach(append)
                 } else {

@@ -4,7 +4,7 @@ public import Primitives
 public enum ConnectionEvent: Sendable, Equatable, CustomStringConvertible {
     /// The connection failed for this reason, and other endpoints are tried.
     case lost(String)
-    /// No endpoint has worked for this long; the text names their failures.
+    /// No endpoint has worked for the given duration. The text lists each endpoint's failure.
     case stillLost(Instant.TimeAmount, String)
     /// The connection was restored at this endpoint.
     case restored(String)
@@ -35,8 +35,8 @@ package struct Reconnection {
 
     private static let reportInterval = Duration.seconds(30)
 
-    /// The client gives up when every endpoint has failed and `timeout` has passed. If `report` is given, it
-    /// gives up only before its first successful connection, and afterwards retries forever.
+    /// Creates a policy that gives up when every endpoint has failed and `timeout` has passed. If `report` is
+    /// given, it gives up only before the first successful connection, and afterwards retries forever.
     package init(endpoints: [Endpoint], timeout: Instant.TimeAmount, report: ((ConnectionEvent) -> Void)?) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         (self.endpoints, self.timeout, self.report) = (endpoints, timeout, report)

@@ -1,9 +1,9 @@
 import Glibc
 public import Primitives
 
-/// Decides whether to resend a rejected request, and waits until the retry is due. A 401 is retried once the
-/// token has been rotated. A 429, or a 503 from an overloaded server, is retried after its `Retry-After`.
-/// These responses all mean that a write was not applied.
+/// Decides whether to resend a rejected request, and waits until the retry is due. A 401 is retried when a
+/// new token is available. A 429, or a 503 from an overloaded server, is retried after its `Retry-After`.
+/// Retrying is safe, because these responses mean that a write was not applied.
 struct RetryPolicy {
     enum Decision {
         case retry
@@ -41,7 +41,8 @@ struct RetryPolicy {
     }
 
     /// Whether to retry after every endpoint has failed. Only a 503 with the code `overloaded`, or with no
-    /// code (from a proxy), is retried. A node sends other 503s only after it has already waited itself.
+    /// code (from a proxy), is retried. A node sends any other 503 only after waiting for the problem to
+    /// clear, so a retry is unlikely to help.
     mutating func shouldRetry(after error: ClientError) -> Bool {
         guard case .unavailable(_, let problem?) = error, problem.status == 503 else { return false }
         return ["overloaded", ""].contains(problem.code) && wait(problem.retryAfter)
@@ -59,8 +60,8 @@ struct RetryPolicy {
         return true
     }
 
-    /// Returns the request to send as a retry: a long poll's `wait` is reduced by the time already spent. A
-    /// request with an idempotency key is returned unchanged.
+    /// Returns the request to send as a retry, with a long poll's `wait` reduced by the time already spent. A
+    /// request with an idempotency key is returned unchanged, because its retry must be identical.
     func shortened(_ request: ParleyRequest) -> ParleyRequest {
         guard !request.headers.contains(where: { $0.name == "Idempotency-Key" }),
             let index = request.query.firstIndex(where: { $0.name == "wait" }),
@@ -117,7 +118,8 @@ struct Throttle {
 }
 
 extension ParleyResponse {
-    /// The seconds of the `Retry-After` field, up to an hour. Parley never sends the field's date format.
+    /// The delay in the `Retry-After` header, capped at an hour. Only seconds are parsed, because Parley
+    /// never sends the header's date format.
     public var retryAfter: Instant.TimeAmount? {
         header("retry-after").flatMap { UInt32($0) }.map { .seconds(Int(min($0, 3_600))) }
     }

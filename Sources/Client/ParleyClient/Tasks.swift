@@ -63,8 +63,8 @@ extension ClusterClient {
         case .failed(let reason, _): return .open("\(endpoint): \(reason)")
         case .answered(let response) where response.status == 204: return .none
         case .answered(let response) where response.status == 200: return .task(try Self.parseClaim(response))
-        // The cluster no longer has the response for this idempotency key. Any task that the first request
-        // claimed is reassigned when its claim times out.
+        // The cluster no longer has the response for this idempotency key, so report no task. If the original
+        // request did claim a task, that task is reassigned when the claim times out.
         case .answered(let response) where response.isOutcomeExpired: return .none
         case .answered(let response):
             let problem = Problem(response)
@@ -85,7 +85,8 @@ extension ClusterClient {
             timeout: .milliseconds(Int(try json.requiredNumber("timeout_ms", in: response))))
     }
 
-    /// Returns the raw text of an object's field; re-encoding it could change its numbers.
+    /// Returns the raw JSON text of an object's field. Parsing and re-encoding the value could change its
+    /// numbers.
     private static func rawField(_ name: String, of json: [UInt8]) -> [UInt8]? {
         do throws(JSONError) {
             var reader = try JSONReader(json)

@@ -44,8 +44,8 @@ public final class TokenSource: Sendable {
 
     func markAccepted() { state.withLock { ($0.wasAccepted, $0.rejectedAt) = (true, nil) } }
 
-    /// Waits for a token other than `rejected`, because a rotation may revoke the old token before it writes
-    /// the new one. Does not wait if the cluster has never accepted a token from this source.
+    /// Waits for a token other than `rejected`, because token rotation may revoke the old token before the
+    /// new one is written. Does not wait if the cluster has never accepted a token from this source.
     func replacement(for rejected: String, until deadline: ContinuousClock.Instant?) -> Replacement {
         while token == rejected {
             let now = ContinuousClock.now

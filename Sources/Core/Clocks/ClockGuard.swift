@@ -5,9 +5,9 @@ public import Primitives
 ///
 /// Revision timestamps and hybrid times therefore stay accurate to a second even on a node whose clock was
 /// set to next year, as long as a majority of the clocks are right (Marzullo; Lamport and Melliar-Smith,
-/// "Synchronizing clocks in the presence of faults", 1985). Two clocks that differ can't determine which one
-/// is wrong. If they agreed earlier, however, the one that was stepped is wrong, so the last agreed time is
-/// remembered for an hour.
+/// "Synchronizing clocks in the presence of faults", 1985). If there are only two clocks and they differ,
+/// neither has a majority. The last agreed time is remembered for an hour, so that a clock that was stepped
+/// since then can still be identified.
 public struct ClockGuard: Sendable {
     /// The offset from the agreed time above which the clock is considered wrong, in microseconds.
     public static let maxOffset: Int64 = 1_000_000
@@ -16,7 +16,7 @@ public struct ClockGuard: Sendable {
     /// If the wall clock jumps by more than this many microseconds relative to the monotonic clock, it is
     /// considered to have been stepped.
     static let stepThreshold: Int64 = 250_000
-    /// The maximum time between checks while the clock is being read.
+    /// The maximum time between two checks of the wall clock, as long as the node keeps reading that clock.
     static let interval = Instant.TimeAmount.milliseconds(500)
     /// How long the last agreed time is remembered.
     static let agreementLifetime = Instant.TimeAmount.seconds(3_600)
@@ -25,7 +25,8 @@ public struct ClockGuard: Sendable {
     public private(set) var correction: Int64 = 0
     private var lastCheck = Instant.zero
     private var origin: Int64 = 0
-    /// The last agreed time minus the monotonic clock, and when it was recorded.
+    /// The last time that a majority of clocks agreed on, stored as an offset from the monotonic clock
+    /// (`origin`), and when it was recorded (`at`).
     private var agreed: (origin: Int64, at: Instant)?
 
     /// Creates a guard that initially trusts the clock.

@@ -5,13 +5,14 @@ public import Primitives
 /// Probes the peers' clocks in round-robin order. The probe rate does not grow with the number of peers.
 ///
 /// A request is the byte 1 and a nonce (8 bytes). A response is the byte 2, the nonce, the time in
-/// microseconds since 1970 (8 bytes, signed), and the responder's row of measured offsets: a count, then the
-/// node, offset and error bound of each entry, as varints.
+/// microseconds since 1970 (8 bytes, signed), and the clock offsets that the responder has measured: a count,
+/// then the node, offset and error bound of each entry, as varints.
 public struct ClockProbes: Sendable {
     /// The interval between probes.
     public static let interval = Instant.TimeAmount.milliseconds(500)
     /// The shorter probe interval used at startup while some peers' offsets are unknown, and the maximum
-    /// number of probes sent at that rate. Probing is faster then because the node may become leader soon.
+    /// number of probes sent at that rate. A new node may soon become leader, so its clock should be verified
+    /// early.
     static let startupInterval = Instant.TimeAmount.milliseconds(50), startupProbes: UInt64 = 100
     /// The maximum number of peer offsets that one probe response carries.
     static let maxRowLength = 64

@@ -57,7 +57,8 @@ public struct PeerOffsets: Sendable {
     static let maxAge = Instant.TimeAmount.seconds(300)
     /// Exchanges with a longer round trip are too imprecise to keep.
     static let maxRoundTrip = Instant.TimeAmount.seconds(5)
-    /// The maximum relative drift of two clocks, in parts per million: 100 for each quartz oscillator.
+    /// The maximum relative drift of two clocks, in parts per million. Each of the two quartz oscillators is
+    /// assumed to drift by at most 100 ppm.
     static let maxDriftPPM: Int64 = 200
 
     private var exchanges: [NodeID: [ClockExchange]] = [:]
@@ -117,7 +118,8 @@ public struct PeerOffsets: Sendable {
 
     /// Returns the bounds of the peer's time minus the local monotonic clock.
     private static func interval(of exchange: ClockExchange, at now: Instant) -> OffsetInterval {
-        // Allow one microsecond for rounding in the peer's time and in the instants.
+        // Widen each bound by one microsecond, because the peer's time and the local send and receive times
+        // are rounded to microseconds.
         let lowerBound = exchange.peerClock - exchange.receivedAt.nanoseconds / 1_000 - 1
         let upperBound = exchange.peerClock - exchange.sentAt.nanoseconds / 1_000 + 1
         let age = max(0, (now - exchange.receivedAt).microseconds)
@@ -186,8 +188,9 @@ public struct ClockAgreement: Sendable, Equatable {
                 continue
             }
             open += 1
-            // The candidate interval runs from this edge to the next. If the next edge is also a start, the
-            // next iteration finds an interval with more overlaps.
+            // The candidate interval runs from this start point to the next endpoint in `edges`. If that
+            // endpoint is also a start, the next iteration replaces the candidate with one that more
+            // intervals overlap.
             guard open >= bestCount, index + 1 < edges.count else { continue }
             let found = OffsetInterval(lowerBound: edge.place, upperBound: edges[index + 1].place)
             if open > bestCount || found.upperBound - found.lowerBound < best.upperBound - best.lowerBound {

@@ -34,10 +34,10 @@ public enum ClockKind: String, Sendable {
     case vector
 }
 
-/// The reason why a stamp was rejected. The clocks are left unchanged.
+/// The reason why a received logical timestamp (``Stamp``) was rejected. The local clocks are left unchanged.
 public enum ClockError: Error, Sendable, Equatable {
-    /// The hybrid time is too far ahead of this machine's clock. One of the two is wrong, and adopting the
-    /// time would spread the error to all nodes.
+    /// The received hybrid time is too far ahead of this machine's clock. Either the sender's clock or this
+    /// one is wrong, and adopting a wrong time would spread it to all nodes.
     case ahead(milliseconds: Int64, limit: Instant.TimeAmount)
     /// A counter is implausibly large: it has reached ``ProcessClocks/maxCount``.
     case tooLarge(ClockKind)
@@ -52,7 +52,7 @@ public struct ProcessClocks: Sendable {
     /// section 6).
     public static let maxCount: UInt64 = (1 << 53) - 1
 
-    /// The process's name in vectors.
+    /// The name that identifies this process in vector timestamps.
     public let name: String
     /// How far an incoming hybrid time may be ahead of this machine's clock.
     public let maximumSkew: Instant.TimeAmount
@@ -94,8 +94,8 @@ public struct ProcessClocks: Sendable {
             to: max(lamport, stamp.lamport ?? 0), max(hybrid, stamp.hybrid ?? hybrid), merged, at: wall)
     }
 
-    /// Returns the timestamp for an outgoing internal message between nodes. Such messages advance only the
-    /// hybrid clock, so that the other clocks count only the process's events.
+    /// Returns the hybrid timestamp for an outgoing internal message between nodes. Internal messages do not
+    /// count as events, so the Lamport and vector clocks do not advance.
     public mutating func timestampForSend(at wall: WallTime) -> HybridTime {
         hybrid = max(HybridTime(wall), hybrid.next)
         return hybrid
@@ -116,7 +116,7 @@ public struct ProcessClocks: Sendable {
         }
     }
 
-    /// Records one event that follows all the given timestamps.
+    /// Advances the clocks for one new event, which is ordered after all the given timestamps.
     private mutating func advance(
         to lamport: UInt64, _ hybrid: HybridTime, _ vector: VectorTime, at wall: WallTime
     ) {

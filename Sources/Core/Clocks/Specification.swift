@@ -1,8 +1,9 @@
-// The states, transitions and messages of the clock check.
+// The states, transitions and messages of the protocol that checks a node's wall clock against its peers'
+// clocks.
 
 public import Primitives
 
-/// Whether a node uses its machine's clock.
+/// Whether a node trusts its machine's wall clock, or corrects it to the time that a majority agrees on.
 public enum ClockTrust: String, SpecifiedState {
     /// The node uses its machine's clock.
     case believed

@@ -107,7 +107,7 @@ extension Configuration {
 }
 
 extension Configuration: CustomStringConvertible {
-    /// As in `voters 1,2,3 outgoing 1,2 learners 4`.
+    /// The configuration as text, such as `voters 1,2,3 outgoing 1,2 learners 4`.
     public var description: String {
         func list(_ name: String, _ nodes: [NodeID]) -> String? {
             nodes.isEmpty ? nil : "\(name) \(nodes.map(\.description).joined(separator: ","))"

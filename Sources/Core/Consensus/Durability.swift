@@ -24,13 +24,13 @@ struct Durability: Sendable {
     private var inFlight: [InFlightPersist] = []
     private var persistedCommit: LogIndex
 
-    // The changes that the next disk write will contain:
+    // The properties below are the changes that the next disk write will contain.
 
     /// Whether the term or the vote has changed.
     private(set) var isHardStateDirty = false
-    /// The position after which the log restarts.
+    /// If set, the next write discards the log and restarts it after this snapshot position.
     private(set) var resetTo: LogPosition?
-    /// Entries that were appended; the last one ends the log.
+    /// The appended entries that await the next write. They are the tail of the log.
     private(set) var entries: [Entry] = []
     /// Messages that must wait until the pending state is durable.
     private(set) var messages: [Message] = []
@@ -49,8 +49,8 @@ struct Durability: Sendable {
     /// Queues an entry for the next disk write.
     mutating func append(_ entry: Entry) { entries.append(entry) }
 
-    /// Queues a message to be sent after the next disk write. An acknowledgement replaces the previously
-    /// queued one if it covers the same entries.
+    /// Queues a message to be sent after the next disk write. An append acknowledgement replaces the
+    /// previously queued acknowledgement if it covers at least the same entries.
     mutating func append(_ message: Message) {
         if case .appendResponse(let new) = message.body, case .matched(let upTo) = new.outcome,
             let last = messages.last,

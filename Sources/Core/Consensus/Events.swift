@@ -33,14 +33,14 @@ public enum Event: Sendable, Equatable {
     case peerDisconnected(NodeID)
     /// A message to this node could not be delivered.
     case peerUnreachable(NodeID)
-    /// The newest durable checkpoint, and the first entry that is still in the log.
+    /// Reports the newest durable checkpoint, and the index of the first entry that is still in the log.
     case compacted(SnapshotReference, firstIndex: LogIndex)
     /// The fetched checkpoint is durable, and the state machine has loaded it or was already past it.
     case snapshotInstalled(SnapshotReference)
     /// The checkpoint could not be fetched or installed.
     case snapshotFailed(SnapshotReference)
-    /// The node may stop abstaining and vote. Either it has never voted or acknowledged anything, or it has
-    /// regained every entry that it acknowledged.
+    /// The node may stop abstaining and count towards quorums. Either it has never voted or acknowledged
+    /// anything, or it has regained every entry that it acknowledged before losing its disk.
     case becameEligible
     /// The given peer has shown that this node lost votes or acknowledged entries, so this node stops voting.
     case stateLost(NodeID)
@@ -53,7 +53,8 @@ public enum Event: Sendable, Equatable {
     case storageDegraded(Bool)
     /// The leader's network link can't keep up with the write rate.
     case linkSaturated
-    /// The node's state can't be trusted: it still votes, but leads only if no other node can win.
+    /// The node's state machine can't be trusted. The node still votes, but leads only if no other node can
+    /// win.
     case outOfService
 }
 
@@ -61,12 +62,13 @@ public enum Event: Sendable, Equatable {
 public enum Effect: Sendable, Equatable {
     /// Write this state to disk. Once it is durable, report `persisted` and send the `thenSend` messages.
     case persist(Persist)
-    /// Send this now.
+    /// Send this message now, without waiting for a disk write.
     case send(Message)
-    /// Send entries of the log now.
+    /// Load the given log entries and send them to a peer now.
     case replicate(Replicate)
-    /// The proposals were appended starting at index `first`. They may still be lost: a proposal is committed
-    /// only if the entry at its index still has `term` when the commit index reaches it.
+    /// The proposals were appended starting at index `first`. A new leader may still overwrite them: a
+    /// proposal is committed only if the entry at its index still has `term` when the commit index reaches
+    /// that index.
     case proposed(first: LogIndex, count: Int, term: Term)
     /// This step's proposals were not appended and never will be.
     case proposalRejected(count: Int, reason: ProposalRejection)
@@ -77,7 +79,8 @@ public enum Effect: Sendable, Equatable {
     /// The read can't be served now: the leader is unknown, has changed or is unresponsive.
     case readFailed(token: UInt64)
     /// Fetch and install this checkpoint, then report `snapshotInstalled` or `snapshotFailed`. Replaces any
-    /// fetch in progress. Do not install it if later entries were applied in the meantime.
+    /// fetch in progress. Skip the install if the state machine has meanwhile applied entries beyond the
+    /// checkpoint.
     case fetchSnapshot(SnapshotReference, from: NodeID)
     /// The result of a `transferLeadership`. `target` is nil if none was specified or found.
     case transferEnded(target: NodeID?, TransferOutcome)

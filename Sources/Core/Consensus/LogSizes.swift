@@ -1,8 +1,7 @@
 import Primitives
 
-/// The payload sizes of the latest entries, stored as prefix sums, so that summing a range takes one
-/// subtraction and the totals can't drift. The sizes of old entries and of entries from before a restart are
-/// unknown.
+/// The payload sizes of the latest log entries, stored as prefix sums, so that the size of a range takes one
+/// subtraction. The sizes of old entries and of entries from before a restart are unknown.
 struct LogSizes: Sendable, Equatable {
     /// The minimum number of sizes retained. At most twice as many are stored.
     static let retainedCount = 1 << 16
@@ -42,7 +41,7 @@ struct LogSizes: Sendable, Equatable {
         range.isEmpty ? 0 : Int(sum(upTo: range.upperBound.previous) &- sum(upTo: range.lowerBound.previous))
     }
 
-    /// The sum up to and including `index`.
+    /// Returns the running total of entry sizes up to and including `index`.
     private func sum(upTo index: LogIndex) -> UInt64 {
         guard index >= first, !sums.isEmpty else { return baseSum }
         return sums[min(Int(index - first), sums.count - 1)]

@@ -6,7 +6,8 @@ public struct LogTerms: Sendable, Equatable {
     public private(set) var base: LogPosition
     /// The index of the last entry, or of `base` if there is none.
     public private(set) var lastIndex: LogIndex
-    /// Each run's first index and its term; both strictly ascending, the first run at `base.index + 1`.
+    /// The first index and the term of each run of entries with the same term. Both strictly ascend, and the
+    /// first run starts at `base.index + 1`.
     private var runs: [LogPosition]
 
     /// A log without entries after `base`.
@@ -42,7 +43,7 @@ public struct LogTerms: Sendable, Equatable {
         return low
     }
 
-    /// Whether the log holds this position, or starts right after it.
+    /// Whether the log has an entry with this index and term, or starts right after that position.
     public func contains(_ position: LogPosition) -> Bool { term(at: position.index) == position.term }
 
     /// Returns the last position whose index is at most `limit.index` and whose term is at most `limit.term`,
@@ -60,7 +61,7 @@ public struct LogTerms: Sendable, Equatable {
         return LogPosition(index: index, term: runs[runIndex].term)
     }
 
-    /// Adds `count` entries of `term`, which must not be less than the last one's.
+    /// Appends `count` entries of `term`, which must be at least the last entry's term.
     public mutating func append(term: Term, count: Int = 1) {
         precondition(
             term >= last.term && count >= 0, "can't append entries of term \(term) after log position \(last)"

@@ -4,8 +4,8 @@ import Primitives
 // that later arithmetic on their terms and indexes can't overflow.
 
 extension Message {
-    /// Terms and indexes at or above this limit are rejected. Reaching it at a million per second takes
-    /// 146,000 years.
+    /// Messages with a term or index at or above this limit are rejected. At a million entries per second, a
+    /// log would reach the limit after 146,000 years.
     static let limit: UInt64 = 1 << 62
 
     /// Whether a correct node could have sent this message.

@@ -69,7 +69,7 @@ public struct Entry: Sendable, Equatable {
     public var term: Term
     /// The kind of the entry.
     public var kind: Kind
-    /// The content, opaque to the core unless it is a configuration.
+    /// The entry's content. Raft does not interpret it, unless the entry is a configuration.
     public var payload: [UInt8]
 
     /// Creates an entry.
@@ -120,18 +120,19 @@ public struct Message: Sendable, Equatable {
         case append(Append)
         /// The response to `append` or `installSnapshot`, sent once the acknowledged entries are durable.
         case appendResponse(AppendResponse)
-        /// A leader's heartbeat, which also confirms leadership for a read round (thesis 6.4).
+        /// A leader's heartbeat. A quorum of responses also confirms the leadership for pending reads
+        /// (ReadIndex, thesis 6.4).
         case heartbeat(Heartbeat)
-        /// The immediate response to a heartbeat, echoing its round.
+        /// The immediate response to a heartbeat. It echoes the heartbeat's ReadIndex round number.
         case heartbeatResponse(round: UInt64)
         /// A candidate's request (RequestVote of thesis 3.4; pre-vote of 9.6).
         case voteRequest(VoteRequest)
         /// The response to `voteRequest`.
         case voteResponse(VoteResponse)
-        /// The leader no longer has the entries the follower needs: it should fetch this checkpoint (thesis
-        /// 5.1).
+        /// Tells a follower to fetch this checkpoint, because the leader has compacted entries that the
+        /// follower needs (thesis 5.1).
         case installSnapshot(SnapshotReference)
-        /// Start an election at once (thesis 3.10).
+        /// Tells the target of a leadership transfer to start an election at once (thesis 3.10).
         case timeoutNow
         /// A follower's request for a read index (thesis 6.4).
         case readIndexRequest(token: UInt64)
@@ -163,13 +164,14 @@ public struct AppendResponse: Sendable, Equatable {
     public enum Outcome: Sendable, Equatable {
         /// The follower's log durably matches the leader's up to this index.
         case matched(upTo: LogIndex)
-        /// The follower's log does not contain `previous`. `hint` is its last position whose index and term
-        /// do not exceed those of `previous`. `last` is its last index, or ``AppendResponse/stateLost``.
+        /// The follower's log lacks the request's `previous` position. `hint` is the follower's last position
+        /// whose index and term do not exceed those of `previous`. `last` is the follower's last index, or
+        /// ``AppendResponse/stateLost``.
         case rejected(hint: LogPosition, last: LogIndex)
     }
 
-    /// A sentinel for the last index, meaning that the follower may have lost entries that it acknowledged.
-    /// No real log reaches it.
+    /// A sentinel that a follower reports as its last index if it may have lost entries that it acknowledged.
+    /// No real log reaches this index.
     public static let stateLost = LogIndex(.max)
 
     /// The `previous` of the request, so that the leader can recognise stale responses.
@@ -188,7 +190,7 @@ public struct AppendResponse: Sendable, Equatable {
 public struct Heartbeat: Sendable, Equatable {
     /// The leader's commit index, capped at this follower's match index.
     public var commit: LogIndex
-    /// The leader's latest read round in this term; zero before the first.
+    /// The number of the leader's latest ReadIndex heartbeat round in this term; zero before the first round.
     public var round: UInt64
     /// The leader's uncapped commit index, from which the follower computes its lag.
     public var leaderCommit: LogIndex

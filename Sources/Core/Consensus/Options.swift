@@ -7,9 +7,9 @@ extension Raft {
         public var id: NodeID
         /// The interval between a leader's heartbeats.
         public var heartbeatInterval: Instant.TimeAmount = .milliseconds(100)
-        /// How long a follower waits for a heartbeat before it starts a pre-vote, chosen randomly each time.
-        /// A leader steps down after the upper bound without contact with a quorum. A node rejects votes if
-        /// it had contact with a leader within the lower bound.
+        /// How long a follower waits for a heartbeat before it starts a pre-vote, chosen randomly from this
+        /// range each time. A leader steps down after the upper bound without contact with a quorum. A node
+        /// rejects vote requests if it had contact with a leader within the lower bound.
         public var electionTimeout: Range<Instant.TimeAmount> =
             .milliseconds(500) ..< .milliseconds(1000)
         /// How long a candidate waits for votes before it retries. Shorter than the election timeout, because
@@ -19,7 +19,8 @@ extension Raft {
         /// How long a follower waits before it starts a pre-vote when the leader's connections have closed.
         public var disconnectDelay: Range<Instant.TimeAmount> =
             .milliseconds(1) ..< .milliseconds(50)
-        /// The minimum time between two leadership transfers by this node because of a saturated link.
+        /// The minimum time between two leadership transfers that this node starts because its network link
+        /// is saturated.
         public var saturationCooldown: Instant.TimeAmount = .seconds(300)
         /// The maximum number of payload bytes in flight to one peer.
         public var maxBytesInFlight = 8 << 20
@@ -45,8 +46,8 @@ extension Raft {
     public struct Restored: Sendable {
         /// The hard state last persisted.
         public var hardState: HardState
-        /// The newest durable checkpoint. A node without one passes the position `origin` with its bootstrap
-        /// configuration, or with the empty one.
+        /// The newest durable checkpoint. A node without a checkpoint passes the position `origin` with its
+        /// bootstrap configuration, or with the empty configuration.
         public var snapshot: SnapshotReference
         /// The terms of the log, which must span the snapshot's position. If the log on disk does not contain
         /// exactly that position (index and term), it is invalid: pass `LogTerms(after: snapshot.position)`.

@@ -15,17 +15,18 @@ struct Progress: Sendable {
     let id: NodeID
     var isLearner: Bool
     private(set) var state = PeerView.State.probe
-    /// Invariant: never decreases within a term (thesis, figure 3.1), unless the peer has lost its disk.
+    /// The peer's match index. It never decreases within a term (thesis, figure 3.1), unless the peer has
+    /// lost its disk.
     private(set) var match = LogIndex.zero
-    /// Invariant: `match < next`.
+    /// The index of the next entry to send. Invariant: `match < next`.
     private(set) var next: LogIndex
     private(set) var window = Inflights()
     /// The highest commit index sent to the peer, whether or not it arrived.
     var commitSent = LogIndex.zero
-    /// The latest read round that the peer has acknowledged.
+    /// The latest ReadIndex heartbeat round that the peer has acknowledged.
     private(set) var round: UInt64 = 0
-    /// Whether the peer's last heartbeat response echoed a read round number. An abstaining peer omits the
-    /// number.
+    /// Whether the peer's last heartbeat response echoed a ReadIndex round number. A peer that abstains (may
+    /// have lost state, so counts in no quorum) omits the number.
     private(set) var confirmsRounds = false
     private(set) var lastContact: Instant?
     /// The start of the current wait for a response: when the oldest unacknowledged append or snapshot
@@ -52,7 +53,7 @@ struct Progress: Sendable {
     /// Records that a probe was sent. Nothing more is sent until the peer responds.
     mutating func sentProbe(at now: Instant) { awaitingSince = now }
 
-    /// The entries from `next` up to `end` were sent.
+    /// Records that the entries in `next..<end` were sent to the peer.
     mutating func sent(upTo end: LogIndex, bytes: Int, sizeIsKnown: Bool, at now: Instant) {
         window.add(last: end.previous, bytes: bytes, sizeIsKnown: sizeIsKnown)
         next = end
@@ -83,7 +84,8 @@ struct Progress: Sendable {
             return advanced
         case .replicate:
             if advanced && window.hasUnknownSize {
-                // The caller may have sent only a prefix of the requested range.
+                // The entries' sizes were unknown, so Raft's caller may have sent only some of them. Resume
+                // right after the match index.
                 window.clear()
                 next = match.next
             } else {
@@ -96,8 +98,8 @@ struct Progress: Sendable {
         return advanced
     }
 
-    /// Handles the rejection of an append after `previous` by probing from `retry`. Stale rejections are
-    /// ignored.
+    /// Handles the peer's rejection of the append that followed index `previous`, by probing again from index
+    /// `retry`. Stale rejections are ignored.
     mutating func rejected(previous: LogIndex, retry: LogIndex) {
         switch state {
         case .probe where previous.next == next && previous > match, .replicate where previous > match:
@@ -117,8 +119,8 @@ struct Progress: Sendable {
         probe(from: retry)
     }
 
-    /// Marks the peer unreachable, so the appends in flight are probably lost. Its next response starts a
-    /// probe.
+    /// Records that the peer is unreachable and treats the appends in flight as lost. The peer's next
+    /// response starts a probe.
     mutating func unreachable() {
         if state == .replicate { probe(from: match.next) }
         awaitingSince = Instant(nanoseconds: .min / 2)
@@ -148,7 +150,8 @@ extension Progress {
         private var slots: [(last: LogIndex, bytes: Int)] = []
         private var head = 0
         private(set) var bytes = 0
-        /// Whether the caller may shorten one of the appends, because its size is unknown.
+        /// Whether an append in flight has an unknown size. Raft's caller may have sent only some of that
+        /// append's entries.
         private(set) var hasUnknownSize = false
 
         var isEmpty: Bool { head == slots.count }

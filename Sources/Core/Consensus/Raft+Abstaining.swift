@@ -9,7 +9,8 @@ extension Raft {
     mutating func becomeEligible(at now: Instant, into effects: inout [Effect]) {
         guard abstains else { return }
         abstains = false
-        // Send the withheld acknowledgement, so that the leader does not resend those entries.
+        // Send the acknowledgement that this node withheld while abstaining, so that the leader does not
+        // resend those entries.
         if role == .follower, let leader, leaderMatchIndex > commit,
             let matchedTerm = log.term(at: leaderMatchIndex)
         {
@@ -43,17 +44,17 @@ extension Raft {
         enter(.follower, term, nil, because: reason, at: now, into: &effects)
     }
 
-    /// Records a vote for this term's leader, unless a vote is already recorded. The node may have forgotten
-    /// an earlier vote in this term, and this keeps it from voting a second time. It is harmless, because the
-    /// leader has already won.
+    /// Records a vote for this term's leader, unless a vote is already recorded. A node that lost its disk
+    /// may have forgotten a vote in this term, and must not vote for another candidate. The recorded vote is
+    /// harmless, because the leader has already won.
     mutating func recordVote(for leader: NodeID) {
         guard vote == nil else { return }
         vote = leader
         durability.markHardStateDirty()
     }
 
-    /// Adopts the leader's commit index, as far as this node's log matches, and acknowledges only up to it,
-    /// so that the acknowledgement can't commit anything new.
+    /// Advances the commit index to the leader's, as far as this node's log matches. Acknowledges only
+    /// committed entries, so that an abstaining node never helps to commit a new entry.
     mutating func acknowledgeCommitted(
         _ known: LogIndex, to leader: NodeID, into effects: inout [Effect]
     ) {

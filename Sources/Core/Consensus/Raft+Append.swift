@@ -152,11 +152,11 @@ extension Raft {
             if min(heartbeat.leaderCommit, leaderMatchIndex) > commit {
                 acknowledgeCommitted(heartbeat.leaderCommit, to: sender, into: &effects)
             }
-            // An abstaining node must not confirm a read round, because it may have forgotten that it
-            // followed a later leader.
+            // This node may have lost its disk and forgotten a newer leader, so it must not confirm this
+            // leader for reads. Round 0 confirms nothing.
             return send(.heartbeatResponse(round: 0), to: sender, into: &effects)
         }
-        // The leader caps `commit` at this node's match index.
+        // The commit index is safe to adopt, because the leader has capped it at this node's match index.
         if heartbeat.commit <= log.lastIndex { commit = max(commit, heartbeat.commit) }
         send(.heartbeatResponse(round: heartbeat.round), to: sender, into: &effects)
     }

@@ -49,9 +49,9 @@ extension Raft {
         return true
     }
 
-    /// Transfers leadership because this leader's link is saturated, provided that the peers form a quorum
-    /// without it. The previous leader, which may have had the same problem, is chosen only if no other peer
-    /// has all committed entries. A cooldown keeps leadership from flapping when all links are slow.
+    /// Transfers leadership because this leader's network link is saturated, if the peers form a quorum
+    /// without this node. The previous leader may have had the same problem, so it is chosen only if no other
+    /// peer has all committed entries. A cooldown prevents flapping when all links are slow.
     mutating func handleLinkSaturated(at now: Instant, into effects: inout [Effect]) {
         guard let leadership, leadership.transfer == nil, now >= saturationCooldownEnd else { return }
         let peersFormQuorum = configuration.quorum.isReached { node in

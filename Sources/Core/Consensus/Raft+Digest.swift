@@ -1,15 +1,16 @@
 public import Primitives
 
-// Digests of a node's state, used to compare states: by the model checker, which must not explore a state
-// twice, and by the test that a seed reproduces its run.
+// Hashes of a node's Raft state. The model checker uses them to skip states that it has explored, and a test
+// uses them to check that a seed reproduces its run.
 //
-// Private state of Raft's components is extracted by mutating copies of them, so that it can stay private.
+// To keep the fields of Raft's components private, this file infers their values by calling mutating methods
+// on copies.
 
 /// A 128-bit hash of a state. States with equal digests are treated as equal.
 public struct StateDigest: Hashable, Sendable {
-    /// The upper half.
+    /// The upper 64 bits of the digest.
     public var high: UInt64
-    /// The lower half.
+    /// The lower 64 bits of the digest.
     public var low: UInt64
 
     /// Creates a digest from its halves.
@@ -18,7 +19,8 @@ public struct StateDigest: Hashable, Sendable {
         self.low = low
     }
 
-    /// Adds two digests half by half, so that a sum does not depend on the order of its terms.
+    /// Adds two digests, each 64-bit half separately. Addition is commutative, so a sum can hash an unordered
+    /// collection.
     public static func &+ (a: StateDigest, b: StateDigest) -> StateDigest {
         StateDigest(high: a.high &+ b.high, low: a.low &+ b.low)
     }
@@ -39,8 +41,8 @@ public struct StateHasher: Sendable {
     private var first: UInt64 = 0x243f_6a88_85a3_08d3
     private var second: UInt64 = 0x1319_8a2e_0370_7344
 
-    /// Creates an empty hasher. Byte `n` of `permutation` replaces node ID `n`, for IDs up to 7. States that
-    /// differ only in node IDs then have equal digests under suitable permutations.
+    /// Creates an empty hasher that renames nodes: node ID `n` (up to 7) is hashed as byte `n` of
+    /// `permutation`. This lets the model checker recognise states that differ only in node IDs.
     public init(permutation: UInt64 = StateHasher.identityPermutation) { self.permutation = permutation }
 
     /// An empty hasher with the same permutation.
@@ -106,14 +108,14 @@ public struct StateHasher: Sendable {
 // MARK: Messages
 
 extension Configuration {
-    /// Feeds the members.
+    /// Adds the voters, outgoing voters and learners to `hasher`.
     public func feed(_ hasher: inout StateHasher) {
         for nodes in [voters, outgoing, learners] { hasher.feedUnordered(nodes) { $0.feed($1) } }
     }
 }
 
 extension SnapshotReference {
-    /// Feeds the position and the members.
+    /// Adds the snapshot's position and configuration to `hasher`.
     public func feed(_ hasher: inout StateHasher) {
         hasher.feed(position)
         configuration.feed(&hasher)
@@ -121,7 +123,7 @@ extension SnapshotReference {
 }
 
 extension Entry {
-    /// Feeds the position and the content.
+    /// Adds the entry's position and content to `hasher`.
     public func feed(_ hasher: inout StateHasher) {
         hasher.feed(index.rawValue)
         hasher.feed(term.rawValue)
@@ -135,7 +137,7 @@ extension Entry {
 }
 
 extension Message {
-    /// Feeds the sender, receiver, term and body.
+    /// Adds the sender, receiver, term and body to `hasher`.
     public func feed(_ hasher: inout StateHasher) {
         hasher.feed(from)
         hasher.feed(to)
@@ -195,15 +197,15 @@ extension AppendResponse {
 // MARK: Nodes
 
 extension Raft {
-    /// Feeds the state that determines this node's future behaviour, excluding its options.
+    /// Hashes the state that determines this node's future behaviour, excluding its options.
     ///
-    /// If `now` is nil, this includes absolute times and the random generator's state, so that two runs can
-    /// be compared.
+    /// If `now` is nil, absolute times and the random generator's state are included, so that two runs can be
+    /// compared.
     ///
-    /// Otherwise times are relative to `now` and clamped to the range that matters: the last leader contact
-    /// counts only while it can block a vote. The generator is omitted, so every timeout range in the options
-    /// must contain a single value. Pending writes are hashed by content, not by sequence number. Writes in
-    /// flight are omitted, because the caller holds them and feeds them itself.
+    /// Otherwise times are relative to `now`, and the last leader contact counts only while it can block a
+    /// vote. The generator is omitted, so each timeout range in the options must contain a single value.
+    /// Pending disk writes are hashed by content, not by sequence number. The caller must hash the writes in
+    /// flight.
     public func feed(_ hasher: inout StateHasher, relativeTo now: Instant?) {
         let clock = DigestClock(now: now)
         hasher.feed(id)
@@ -251,17 +253,17 @@ extension Raft {
     }
 }
 
-/// Feeds times, either absolute or relative to an instant.
+/// Adds times to a hasher: relative to `now`, or as absolute times if `now` is nil.
 private struct DigestClock {
     let now: Instant?
 
-    /// Feeds a deadline. A past deadline counts as due now.
+    /// Hashes a deadline. A past deadline counts as due now.
     func feed(until instant: Instant, _ hasher: inout StateHasher) {
         guard let now, instant != .never else { return hasher.feed(UInt64(bitPattern: instant.nanoseconds)) }
         hasher.feed(UInt64(max(0, (instant - now).nanoseconds)))
     }
 
-    /// Feeds a past time, with its age capped at `limit`.
+    /// Hashes a past time, with its age capped at `limit`.
     func feed(since instant: Instant?, noMoreThan limit: Instant.TimeAmount, _ hasher: inout StateHasher) {
         guard let instant else { return hasher.feed(.max) }
         guard let now else { return hasher.feed(UInt64(bitPattern: instant.nanoseconds)) }
@@ -282,7 +284,8 @@ extension Role {
 }
 
 extension LogTerms {
-    /// Feeds where the log begins and where each run of equal terms ends, from the last one back.
+    /// Hashes the log's start position, and the end of each run of entries with the same term, newest run
+    /// first.
     fileprivate func feed(_ hasher: inout StateHasher) {
         hasher.feed(base)
         var end = last
@@ -346,7 +349,8 @@ extension ReadRounds.Request {
 }
 
 extension Candidacy {
-    /// Feeds each voter's response, which is recovered by testing a quorum of that voter alone.
+    /// Hashes each voter's response. The votes are private, so each is inferred by checking the election
+    /// result for a quorum of that voter alone.
     fileprivate func feed(_ hasher: inout StateHasher, _ members: [NodeID]) {
         hasher.feed(isPreVote)
         hasher.feedUnordered(members) { hasher, node in
@@ -406,7 +410,8 @@ extension Progress {
         }
     }
 
-    /// The number of consecutive timeouts, capped at three, after which the wait stops doubling.
+    /// The number of consecutive response timeouts. It is capped at three, because the retry backoff stops
+    /// doubling there.
     private var countedRetries: Int {
         for retries in 0..<3 {
             var copy = self

@@ -121,7 +121,8 @@ extension Raft {
         let body = Message.Body.voteResponse(VoteResponse(granted: granted, isPreVote: true))
         guard granted else { return send(body, to: message.from, into: &effects) }
         if isPlanted(.preVoteTakesVote) { vote = message.from }
-        // When two pre-candidates compete, one steps back, so that they don't split the vote.
+        // If two nodes run a pre-vote for the same term, one of them withdraws, so that they don't split the
+        // vote.
         if role == .preCandidate && message.term == term.next
             && (request.last != log.last || message.from > id)
         {
@@ -178,8 +179,9 @@ extension Raft {
         }
     }
 
-    /// A leader on a saturated link chose `transferee`, but its log is behind ours, so it may lose. Campaigns
-    /// now, so that the old leader is not re-elected.
+    /// Starts an election now, in place of `transferee`. A leader with a saturated link chose `transferee` as
+    /// its successor, but that node's log is behind this node's. If it lost, the old leader could be
+    /// re-elected.
     private mutating func campaignInsteadOfTransferee(
         _ transferee: NodeID, at now: Instant, into effects: inout [Effect]
     ) {

@@ -8,9 +8,8 @@ extension Raft {
     /// Sets ``outOfServicePeers``.
     public mutating func setOutOfServicePeers(_ peers: [NodeID]) { outOfServicePeers = peers }
 
-    /// Records that this out-of-service node rejected a candidate whose log is behind its own. If such
-    /// rejections continue for twice the longest election timeout, this node assumes that no in-service node
-    /// can win.
+    /// Records that this out-of-service node rejected a candidate with an older log. If such rejections
+    /// continue for twice the longest election timeout, this node assumes that no healthy node can win.
     mutating func recordBlockedElection(at now: Instant) {
         let since = blocksElectionsSince ?? now
         blocksElectionsSince = since
@@ -23,7 +22,7 @@ extension Raft {
         leaveService(at: now, into: &effects)
     }
 
-    /// Gives up leadership or a candidacy.
+    /// Marks this node as out of service, and gives up its leadership or candidacy.
     mutating func leaveService(at now: Instant, into effects: inout [Effect]) {
         isOutOfService = true
         (blocksElectionsSince, mustReplicateLog) = (nil, false)

@@ -7,9 +7,9 @@ public import Primitives
 public struct LastKnownPeerState: Sendable, Equatable {
     /// The latest term in which the peer sent a message.
     public var term: Term
-    /// The last index that the peer acknowledged to this node as that term's leader, or zero.
+    /// The last index that the peer acknowledged while this node was the leader of `term`, or zero.
     public var matchIndex = LogIndex.zero
-    /// Whether the peer voted for this node in that term.
+    /// Whether the peer voted for this node in `term`.
     public var hasVoted = false
 
     /// Creates a peer state.
@@ -19,7 +19,7 @@ public struct LastKnownPeerState: Sendable, Equatable {
         self.hasVoted = hasVoted
     }
 
-    /// Merges two states. The one with the earlier term is discarded.
+    /// Merges two records of the same peer. If their terms differ, returns the record with the later term.
     func merged(with other: LastKnownPeerState) -> LastKnownPeerState {
         guard term == other.term else { return term > other.term ? self : other }
         return LastKnownPeerState(
@@ -35,7 +35,8 @@ extension Raft {
         return recorded?.merged(with: current) ?? current
     }
 
-    /// Whether this node has lost state that `peer` knows it once had.
+    /// Whether this node has lost state, judging by `known`, which is `peer`'s record of this node's term,
+    /// vote and acknowledged entries.
     ///
     /// There are no false positives: a term is never sent before it is durable, and entries acknowledged to a
     /// term's leader are kept for the whole term.

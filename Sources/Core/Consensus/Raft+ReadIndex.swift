@@ -6,8 +6,8 @@ extension Raft {
     /// Starts a local read.
     mutating func read(_ token: UInt64, into effects: inout [Effect]) {
         if role == .leader { return addRead(ReadRounds.Request(from: nil, token: token), into: &effects) }
-        // A read index request implies that the sender has seen no later leader, which an abstaining node
-        // can't guarantee.
+        // The leader takes a read index request as proof that the sender has seen no newer leader. An
+        // abstaining node may have forgotten a newer leader, so it must not send the request.
         guard role == .follower, leader != nil, !abstains, forwardedReads.count < options.maxPendingReads
         else {
             return effects.append(.readFailed(token: token))
@@ -48,7 +48,8 @@ extension Raft {
         }
         // Thesis 6.4: "If the leader has not yet marked an entry from its current term committed, it waits
         // until it has done so. […] The leader saves its current commit index in a local variable readIndex."
-        finishReads(into: &effects)  // A membership change may have shrunk the quorum.
+        // A membership change may have shrunk the quorum enough to confirm the current round.
+        finishReads(into: &effects)
         var hasCommittedInTerm = isReady
         if isPlanted(.readsBeforeNoop) { hasCommittedInTerm = true }
         guard hasCommittedInTerm, leadership?.reads.canBegin == true else { return }
@@ -60,7 +61,8 @@ extension Raft {
         finishReads(into: &effects)
     }
 
-    /// Completes the reads of the current round if a quorum has acknowledged it.
+    /// Completes the reads that wait for the current heartbeat round, if a quorum has acknowledged that
+    /// round.
     mutating func finishReads(into effects: inout [Effect]) {
         guard isRoundConfirmed, let index = leadership?.reads.index else { return }
         for request in leadership?.reads.takeInFlight() ?? [] { respond(request, index, into: &effects) }
@@ -91,8 +93,8 @@ extension Raft {
         }
     }
 
-    /// Handles the leader's read index response. The term has not changed since the request, or the reads
-    /// would have failed already.
+    /// Handles the leader's read index response. No term check is needed, because a term change fails all
+    /// forwarded reads.
     mutating func receiveReadIndexResponse(
         _ number: UInt64, _ index: LogIndex?, from node: NodeID, into effects: inout [Effect]
     ) {

@@ -37,8 +37,8 @@ extension Raft {
         case stream(Replicate, bytes: Int, sizeIsKnown: Bool)
     }
 
-    /// Decides what to send the peer at `peerIndex`. This is separate from updating the peer's progress, so
-    /// that no copy of the progress is alive during that mutation.
+    /// Decides what to send to the peer at `peerIndex`. This is a separate function, so that its copy of the
+    /// peer's `Progress` is released before the caller mutates the original.
     private func nextStep(for peerIndex: Int) -> ReplicationStep {
         guard let peer = leadership?.peers[peerIndex], mayReplicate(to: peer) else { return .wait }
         guard let previousTerm = log.term(at: peer.next.previous) else { return .snapshot }
@@ -98,7 +98,7 @@ extension Raft {
         leadership?.peers[peerIndex].recordContact(at: now)
         let timeout = options.heartbeatInterval * 2
         leadership?.peers[peerIndex].retryIfTimedOut(timeout, at: now)
-        // A peer can't acknowledge a round that has not begun.
+        // Cap the round number, because a peer can't acknowledge a heartbeat round that has not begun.
         leadership?.peers[peerIndex].acknowledged(round: min(round, latestRound))
         finishReads(into: &effects)
     }
@@ -148,7 +148,7 @@ extension Raft {
         send(.heartbeat(heartbeat), to: peer.id, into: &effects)
     }
 
-    /// Sends every peer a heartbeat with the latest read round.
+    /// Sends every peer a heartbeat that carries the latest ReadIndex round number.
     mutating func sendHeartbeats(into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
         for peerIndex in 0..<count { sendHeartbeat(to: peerIndex, into: &effects) }

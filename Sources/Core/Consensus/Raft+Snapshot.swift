@@ -1,7 +1,7 @@
 import Primitives
 
-// Log compaction (thesis, chapter 5). Raft never handles a checkpoint's contents: the leader sends a
-// reference, and the follower's caller fetches it.
+// Log compaction (thesis, chapter 5). Raft never handles a checkpoint's contents. The leader sends only a
+// reference, and the follower downloads the checkpoint outside Raft.
 
 extension Raft {
     /// Records a new checkpoint or a compaction of the log. Stale reports are ignored.
@@ -12,7 +12,8 @@ extension Raft {
         if isNewer && index <= commit { snapshot = reference }
         let first = max(firstIndex, LogIndex.zero.next)
         log.compact(upTo: min(first.previous, snapshot.position.index))
-        // Committed configurations are never reverted, so only the last one matters.
+        // A committed configuration is never reverted, so drop all configurations before the last committed
+        // one.
         while configurations.count > 1, configurations[1].index <= commit { configurations.removeFirst() }
     }
 
@@ -41,7 +42,8 @@ extension Raft {
             commit = position.index
             return
         }
-        // A duplicate, or a newer checkpoint from the same leader: let the current fetch continue.
+        // A snapshot from this leader is already being fetched. Let that fetch finish, even if this reference
+        // is newer.
         if let fetch, fetch.from == sender { return }
         fetch = (reference, sender)
         effects.append(.fetchSnapshot(reference, from: sender))
@@ -70,7 +72,8 @@ extension Raft {
         if role == .follower, let leader { acknowledge(upTo: commit, position, to: leader, into: &effects) }
     }
 
-    /// Handles a failed fetch. The leader gets no response, so it will send a reference again.
+    /// Handles a failed snapshot fetch. No response is sent, so the leader times out and sends a snapshot
+    /// reference again.
     mutating func snapshotFailed(_ reference: SnapshotReference) {
         if fetch?.reference == reference { fetch = nil }
     }

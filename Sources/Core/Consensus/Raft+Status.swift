@@ -30,8 +30,8 @@ public struct PeerView: Sendable, Equatable {
     public var appendsInFlight: Int
     /// The time of the peer's last response in this term, if any.
     public var lastContact: Instant?
-    /// Whether the peer is known to be voting normally rather than abstaining. The leader learns this only
-    /// from responses to a read round.
+    /// Whether the peer is known to count towards quorums, rather than abstaining after possible data loss.
+    /// The leader learns this only from responses to a ReadIndex heartbeat round.
     public var confirmsRounds = false
 }
 
@@ -69,7 +69,7 @@ extension Raft {
                 lastContact: peer.lastContact, confirmsRounds: peer.confirmsRounds)
         }
     }
-    /// The number of read rounds since this node became leader.
+    /// The number of ReadIndex heartbeat rounds since this node became leader.
     public var readRounds: UInt64 { leadership?.reads.number ?? 0 }
     /// When this node became leader; nil if it does not lead.
     public var leadingSince: Instant? { leadership?.since }
@@ -79,8 +79,8 @@ extension Raft {
     public var transferTarget: NodeID? { leadership?.transfer?.target }
     /// Whether this node leads despite degraded storage, because no other node took over.
     public var isLastResort: Bool { leadership?.isLastResort ?? false }
-    /// The time of a follower's last contact with its leader; nil if it has none or the connections have
-    /// closed.
+    /// The time of this follower's last contact with its leader. Nil if there is no leader or the leader's
+    /// connections have closed.
     public var lastLeaderContact: Instant? { leaderContact }
     /// The checkpoint that is being fetched.
     public var fetchedSnapshot: SnapshotReference? { fetch?.reference }

@@ -47,8 +47,8 @@ extension Raft {
         if leadership?.transfer?.target == node { resumeTransfer(into: &effects) }
     }
 
-    /// "The prior leader fully updates the target server's log to match its own […]. The prior leader sends a
-    /// TimeoutNow request to the target server." Repeated with each heartbeat, because it may be lost.
+    /// Sends TimeoutNow to the transfer target once its log has caught up (thesis 3.10). Repeated with each
+    /// heartbeat, because the message may be lost.
     mutating func resumeTransfer(into effects: inout [Effect]) {
         guard let leadership, let transfer = leadership.transfer,
             let peerIndex = leadership.peerIndex(of: transfer.target),

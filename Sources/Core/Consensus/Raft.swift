@@ -32,41 +32,45 @@ public struct Raft: Sendable {
     var durability: Durability
     /// The newest durable checkpoint.
     public internal(set) var snapshot: SnapshotReference
-    /// The configurations in the log, in ascending order; the first is never reverted, because it is
-    /// committed.
+    /// The configurations in the log, in ascending index order. The first is committed, so log truncation
+    /// never removes it.
     var configurations: [IndexedConfiguration]
 
     /// When to start or retry a pre-vote. Unused by a leader.
     var electionDeadline: Instant
-    /// The time of the last contact with the leader. Nil if that contact should no longer make this node
-    /// reject vote requests.
+    /// The time of the last contact with the leader, which makes this node reject vote requests for a while.
+    /// Nil if there is no such contact to consider.
     var leaderContact: Instant?
     /// Whether the node may have lost votes or acknowledged entries; see ``Restored/abstains``.
     public internal(set) var abstains: Bool
     /// Whether the disk is full or unresponsive; see ``Event/storageDegraded(_:)``.
     public internal(set) var isStorageDegraded = false
-    /// Whether the node avoids leading, see ``Event/outOfService``.
+    /// Whether the node avoids leading because its state machine can't be trusted; see
+    /// ``Event/outOfService``.
     public internal(set) var isOutOfService = false
-    /// When this node, out of service and without a leader, began to reject candidates with shorter logs.
+    /// When this out-of-service node, having no leader, began to reject candidates whose logs are behind its
+    /// own.
     var blocksElectionsSince: Instant?
     /// Whether this node campaigns although it is out of service, because no other node can win.
     var mustReplicateLog = false
     /// The peers that are known to be out of service, and so would not accept leadership.
     public internal(set) var outOfServicePeers: [NodeID] = []
-    /// The end of the cooldown after a transfer caused by a saturated link. Until then the node neither
-    /// repeats such a transfer nor campaigns early to regain leadership.
+    /// The end of the cooldown after this node gave up leadership because its network link was saturated.
+    /// Until then it neither repeats such a transfer nor campaigns early to regain leadership.
     var saturationCooldownEnd = Instant.zero
     /// The leader that transferred leadership to this node in its last election, if any.
     var predecessor: NodeID?
     /// Whether the node has delayed a campaign since it last knew a leader.
     var hasDeferredCampaign = false
-    /// The last index known to match the current leader's log. Maintained only while the node abstains.
+    /// The last index known to match the current leader's log. Maintained only while the node abstains from
+    /// quorums after possible data loss.
     var leaderMatchIndex = LogIndex.zero
-    /// A position that another node knows to be committed. A node whose log is behind it must not lead.
+    /// A log position that another node knows to be committed. This node must not lead while its log is
+    /// behind that position.
     var commitFloor = LogPosition.origin
-    /// The latest deferred vote request of each candidate, with its arrival time.
+    /// The latest vote request of each candidate, with its arrival time, deferred until this node may vote.
     var postponedVoteRequests: [(question: Message, since: Instant)] = []
-    /// The recorded peer states; see ``lastKnownState(of:)``.
+    /// The last known term, vote and match index of each peer; see ``lastKnownState(of:)``.
     var peerStates: [(node: NodeID, recollection: LastKnownPeerState)] = []
     /// Whether the election deadline was set because the leader's connections have closed.
     var isLeaderDisconnected = false
@@ -115,8 +119,8 @@ public struct Raft: Sendable {
         electionDeadline = now
         if term != restored.hardState.term { durability.markHardStateDirty() }
         if configuration.voters != [id] {
-            // A restarted node uses the shorter timeout, because after a full cluster restart there is no
-            // leader. If there is a leader, an early pre-vote does not disrupt it.
+            // A restarted node uses the shorter campaign timeout, to elect a leader quickly after a restart
+            // of the whole cluster. If a leader exists, the early pre-vote does not disrupt it.
             let wait = term == .zero ? options.electionTimeout : options.campaignTimeout
             electionDeadline = now + generator.next(in: wait)
         }
@@ -153,8 +157,8 @@ public struct Raft: Sendable {
     /// Makes the next flush write the commit index, even if nothing else has changed.
     public mutating func persistCommit() { durability.markHardStateDirty() }
 
-    /// Ends a loop iteration. Emits the batched effects: one disk write for all appended entries, appends to
-    /// peers, a read round and commit index updates.
+    /// Ends an event loop iteration and emits the batched effects: one disk write for all new entries,
+    /// appends to peers, a heartbeat round for pending reads, and commit index updates.
     public mutating func flush(at now: Instant, into effects: inout [Effect]) {
         advanceLeaderCommit(at: now, into: &effects)
         if isOutOfService, role == .leader { transferOnceReplicated(at: now, into: &effects) }
@@ -172,7 +176,8 @@ public struct Raft: Sendable {
         assertInvariants()
     }
 
-    /// When `.timeout` is due. Each step may move it earlier or later.
+    /// The time at which the caller must deliver the `.timeout` event. Each step may move it earlier or
+    /// later.
     public var deadline: Instant {
         if let leadership {
             return min(leadership.nextHeartbeat, leadership.transfer?.deadline ?? .never)
@@ -188,8 +193,8 @@ public struct Raft: Sendable {
         if isPromotable && now >= electionDeadline { electionTimeout(at: now, into: &effects) }
     }
 
-    /// A node counts its own vote and entries only once they are durable, as it does for peers (thesis
-    /// 10.2.1: "the leader may even commit an entry before it has been written to its own disk").
+    /// Handles a completed disk write. A node counts its own vote and entries only once they are durable
+    /// (thesis 10.2.1: "the leader may even commit an entry before it has been written to its own disk").
     private mutating func persisted(_ sequence: UInt64, at now: Instant, into effects: inout [Effect]) {
         durability.persisted(sequence)
         leadership?.mayCommit = true
@@ -204,7 +209,8 @@ public struct Raft: Sendable {
 extension Raft {
     mutating func receive(_ message: Message, at now: Instant, into effects: inout [Effect]) {
         guard message.to == id, message.isWellFormed else { return }
-        // A pre-vote carries a term that does not exist yet, so it is exempt from the term comparison.
+        // A pre-vote carries a future term that the candidate has not started, so it must not change this
+        // node's term.
         switch message.body {
         case .voteRequest(let request) where request.isPreVote:
             return receivePreVoteRequest(request, message, at: now, into: &effects)
@@ -286,7 +292,7 @@ extension Raft {
         }
     }
 
-    /// Sends a message that depends only on the term, as soon as the term is durable.
+    /// Sends a message as soon as the current term is durable, without waiting for pending log writes.
     mutating func send(
         _ body: Message.Body, to node: NodeID, term other: Term? = nil, into effects: inout [Effect]
     ) {

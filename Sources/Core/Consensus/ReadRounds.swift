@@ -9,7 +9,8 @@ struct ReadRounds: Sendable {
         let token: UInt64
     }
 
-    /// The latest round in this term. A read is only served by a round that began after it arrived.
+    /// The number of the latest heartbeat round in this term. A read is served only by a round that began
+    /// after the read arrived.
     private(set) var number: UInt64 = 0
     /// The commit index when the round began.
     private(set) var index = LogIndex.zero
@@ -43,8 +44,8 @@ struct ReadRounds: Sendable {
     }
 }
 
-/// A follower's pending reads: those of this loop iteration, and those forwarded to the leader in one request
-/// per iteration.
+/// A follower's pending linearizable reads. The reads of one event loop iteration form a group, which shares
+/// one read index request to the leader.
 struct ForwardedReads: Sendable {
     struct Group: Sendable {
         let number: UInt64
@@ -52,8 +53,8 @@ struct ForwardedReads: Sendable {
         let deadline: Instant
     }
 
-    /// Numbering starts at a random value, so that a response to a request from before a restart matches
-    /// nothing.
+    /// The number of the last read index request. It starts at a random value, so that a response to a
+    /// request from before a restart matches nothing.
     private var lastNumber: UInt64
     private(set) var waiting: [UInt64] = []
     private(set) var groups: [Group] = []
@@ -68,7 +69,8 @@ struct ForwardedReads: Sendable {
         count += 1
     }
 
-    /// Turns the waiting reads into a group, and returns its number.
+    /// Groups the waiting reads into one read index request and returns the request's number, or nil if no
+    /// reads are waiting.
     mutating func takeGroup(deadline: Instant) -> UInt64? {
         guard !waiting.isEmpty else { return nil }
         lastNumber &+= 1
@@ -77,7 +79,7 @@ struct ForwardedReads: Sendable {
         return lastNumber
     }
 
-    /// Removes the group with this number and returns its tokens.
+    /// Removes the group of reads with this request number and returns the reads' tokens.
     mutating func remove(_ number: UInt64) -> [UInt64]? {
         guard let index = groups.firstIndex(where: { $0.number == number }) else { return nil }
         let tokens = groups.remove(at: index).tokens
@@ -85,13 +87,13 @@ struct ForwardedReads: Sendable {
         return tokens
     }
 
-    /// Removes the first group if its deadline has passed, and returns its tokens.
+    /// Removes the oldest group of reads if its deadline has passed, and returns the reads' tokens.
     mutating func removeExpired(at now: Instant) -> [UInt64]? {
         guard let first = groups.first, first.deadline <= now else { return nil }
         return remove(first.number)
     }
 
-    /// Removes and returns all tokens.
+    /// Removes all pending reads and returns their tokens.
     mutating func removeAll() -> [UInt64] {
         let tokens = groups.flatMap(\.tokens) + waiting
         groups = []

@@ -141,7 +141,7 @@ extension Message.Body {
 }
 
 extension AlgorithmSpecification {
-    /// The consensus log.
+    /// The specification of Raft: its roles, transitions and messages.
     public static let raft = AlgorithmSpecification(
         "raft", title: "Raft: one log on many nodes", purpose: .consensus, subject: "each node",
         source: "Ongaro, Consensus: Bridging Theory and Practice, 2014 (chapters 3, 6.4, 9.6, 3.10)",

@@ -21,7 +21,8 @@ package struct BackupStats: DiagnosticCheck {
         (self.age, self.uptime, self.retentionFailure) = (age, uptime, retentionFailure)
     }
 
-    /// Whether the next backup is late by more than the time allowed for writing it.
+    /// Whether no backup has been written for more than two backup intervals plus a minute. The slack allows
+    /// time for writing the backup.
     package var isOverdue: Bool { (age ?? uptime) > interval + interval + .seconds(60) }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {

@@ -32,8 +32,8 @@ package struct WatcherStats: DiagnosticCheck {
     private let behind, open: Int
     private let span: Instant.TimeAmount
 
-    /// `open` is the number of open watches, and `behind` the number that are lagging. At least one watch has
-    /// been lagging for the whole of `span`.
+    /// `open` is the number of open watches, and `behind` the number that are lagging. `span` is how long
+    /// there has continuously been at least one lagging watch.
     package init(behind: Int, open: Int, for span: Instant.TimeAmount) {
         (self.behind, self.open, self.span) = (behind, open, span)
     }

@@ -10,8 +10,8 @@ package struct ConsistencyStats: DiagnosticCheck {
     package var mismatchIndex: LogIndex?
     /// Each replica's state digest at ``mismatchIndex``.
     package var digests: [(node: String, digest: UInt64)] = []
-    /// How long this replica's state has not been compared with another replica's, although a comparison was
-    /// possible.
+    /// How long this replica has gone without comparing its state digest with another replica's, even though
+    /// a comparison was possible.
     package var age = Instant.TimeAmount.zero
 
     package init() {}

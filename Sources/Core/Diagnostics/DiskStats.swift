@@ -9,7 +9,8 @@ package struct DiskStats: DiagnosticCheck {
     package var directory: String
     /// The free and required bytes, if free space is low.
     package var shortage: (free: Int, needed: Int)?
-    /// Whether the node is still running on its reserved space.
+    /// Whether the node is low on disk space but has not yet used up the space that it reserved for that
+    /// case.
     package var hasReserve = false
     /// Whether the cluster rejects writes because of full disks.
     package var rejectsWrites = false

@@ -1,5 +1,5 @@
-/// A node that is not a member but treats this node as a member of its own cluster. That node's data comes
-/// from a different bootstrap or restore.
+/// Reports requests from a non-member node that treats this node as a member of its own cluster. The caller's
+/// data comes from a different cluster bootstrap or restore.
 package struct ForeignCallerStats: DiagnosticCheck {
     private let url: String
 

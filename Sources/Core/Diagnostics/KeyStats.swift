@@ -1,6 +1,6 @@
 package import Primitives
 
-/// A key that was recently written far more often than others, or with large values.
+/// A key that was recently written far more often than other keys, or was written with large values.
 package struct KeyStats: DiagnosticCheck {
     /// The size from which a value counts as large, in bytes.
     package static let largeValueBytes = 256 << 10

@@ -10,8 +10,8 @@ package struct LeaderStats: DiagnosticCheck {
     private let changes: [Instant.TimeAmount]
     private let causes: [String: Int]
 
-    /// `changes` holds the time since each leader change. `causes` counts, by cause, how often this node
-    /// sought a new leader.
+    /// `changes` holds the time since each leader change. `causes` counts how often this node tried to elect
+    /// a new leader, keyed by the cause.
     package init(changes: [Instant.TimeAmount], causes: [String: Int]) {
         self.changes = changes.filter { $0 <= Self.window }
         self.causes = causes
@@ -36,7 +36,8 @@ package struct LeaderStats: DiagnosticCheck {
         ]
     }
 
-    /// Descriptions of the Raft transition causes, with the old leader as their subject.
+    /// A readable explanation for each cause of a Raft election. "The leader" in these texts is the previous
+    /// leader.
     private static let causeDescriptions = [
         "election_timeout": "the leader was silent for an election timeout",
         "leader_disconnected": "the leader's connections closed, for example because its process exited",

@@ -2,7 +2,8 @@ package import Primitives
 
 /// The state of the link to a peer, measured from datagrams and requests.
 package struct LinkStats: DiagnosticCheck {
-    /// The direction that is blocked even though other nodes reach the peer.
+    /// The direction in which messages between this node and the peer are lost, while other nodes can still
+    /// reach the peer.
     package enum BlockedDirection: String, Sendable {
         /// Messages from this node do not arrive.
         case outbound = "to"
@@ -10,8 +11,8 @@ package struct LinkStats: DiagnosticCheck {
         case inbound = "from"
     }
 
-    /// The round-trip time at which a link counts as slow. For comparison, followers wait half a second for a
-    /// message from their leader.
+    /// The round-trip time at which a link counts as slow. For comparison, a follower's election timeout is
+    /// about half a second.
     private static let slowThreshold = Instant.TimeAmount.milliseconds(150)
     /// The throughput up to which a link counts as low-bandwidth, in bytes per second.
     private static let lowBandwidthThreshold = 1 << 20
@@ -20,7 +21,7 @@ package struct LinkStats: DiagnosticCheck {
     /// The round-trip time of a datagram.
     private let roundTrip: Instant.TimeAmount?
     private let blocked: BlockedDirection?
-    /// The measured throughput, if large requests are slow.
+    /// The link's measured throughput. It is set only if large requests to the peer are slow.
     private let bytesPerSecond: Int?
 
     package init(

@@ -10,7 +10,8 @@ package struct MembershipStats: DiagnosticCheck {
         case tooOld
         /// A different node, or a node of another cluster, responded at the peer's URL.
         case wrongNode
-        /// The peer's data comes from another bootstrap or restore.
+        /// The peer has a different history ID (the cluster's random identity): its data comes from another
+        /// bootstrap or restore.
         case foreignHistory
         /// The peer rejected the query.
         case rejected(status: Int)
@@ -31,8 +32,8 @@ package struct MembershipStats: DiagnosticCheck {
     package struct Peer: Sendable {
         /// The member's name and peer URL.
         package var name: String, url: String
-        /// Whether the member counts towards a quorum: it is a voter, and has not lost any state that it
-        /// acknowledged.
+        /// Whether the member counts towards a quorum: it is a voter, and has not lost Raft state that it had
+        /// acknowledged (e.g. through a wiped disk).
         package var hasVote: Bool
         package var queryResult: QueryResult
         /// Whether other nodes report that they can reach this member.
@@ -50,7 +51,8 @@ package struct MembershipStats: DiagnosticCheck {
             (hasVote, queryResult, isReachableByOthers) = (true, .reported, false)
         }
 
-        /// Whether the member counts as down. A short silence does not count, because it may be transient.
+        /// Whether the member counts as down. A member that has been unresponsive only briefly is not
+        /// counted, because the problem may be transient.
         fileprivate var isDown: Bool {
             switch queryResult {
             case .none, .rejected(status: 403): silence.map { $0 >= .seconds(2) } ?? true

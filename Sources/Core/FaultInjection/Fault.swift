@@ -10,7 +10,7 @@ public struct Fault: Sendable, Equatable {
         case link(from: NodeID?, to: NodeID?, LinkEffect)
         /// A network partition.
         case partition(Partition)
-        /// Pauses a node. The paused node applies the fault itself, and no link is affected.
+        /// Pauses a node's process. The node pauses itself; this fault does not filter any messages.
         case pause(NodeID)
         /// Delays each of a node's log writes by the given time. The affected node applies the fault itself.
         case slowDisk(NodeID, Instant.TimeAmount)
@@ -99,8 +99,8 @@ public struct FaultDelay: Sendable, Equatable {
         switch distribution {
         case .uniform: fraction = random.nextUnitDouble()
         case .normal:
-            // The sum of twelve uniform values has a standard deviation of 1 (Irwin-Hall), and is within six
-            // of its mean.
+            // Approximate a standard normal value as the sum of twelve uniform values minus 6 (Irwin-Hall).
+            // The result is always between -6 and 6.
             let deviation = (0..<12).reduce(-6.0) { sum, _ in sum + random.nextUnitDouble() }
             fraction = 0.5 + deviation / 6
         case .pareto: fraction = (1 / (1 - random.nextUnitDouble()).squareRoot() - 1) / 9
@@ -186,7 +186,7 @@ public struct FaultHits: Sendable, Equatable {
     /// Creates zeroed counters.
     public init() {}
 
-    /// The counts with their stable names.
+    /// Each counter with its name. The names do not change between releases.
     public var byKind: [(kind: String, count: UInt64)] {
         [
             ("dropped", dropped), ("blocked", blocked), ("delayed", delayed), ("duplicated", duplicated),

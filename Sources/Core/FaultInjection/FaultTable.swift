@@ -21,8 +21,8 @@ public enum FaultError: Error, Sendable, Equatable {
 /// The active faults and their effect on each message.
 ///
 /// A node's table applies to the messages that the node sends, and the transport consults it once per
-/// message. It reads no clock, and all randomness comes from the faults' seeds, so a given seed always treats
-/// the n-th message on a link the same way.
+/// message. The table reads no clock, and all randomness comes from the faults' seeds, so a given seed always
+/// treats the n-th message on a link the same way.
 public struct FaultTable: Sendable {
     /// The maximum number of active faults.
     public static let maxFaults = 256
@@ -207,14 +207,14 @@ extension FaultTable.Entry {
         return effect
     }
 
-    /// Applies this fault alone to a message that would otherwise arrive at `start`.
+    /// Applies this one fault, ignoring all others, to a message that would otherwise arrive at `start`.
     mutating func apply(
         _ effect: LinkEffect, _ link: DirectedLink, from start: Instant
     ) -> (isLost: Bool, isDouble: Bool, isReordered: Bool, due: Instant) {
         var state = linkStates[link] ?? LinkRandomState(effect.seed, link)
         defer { linkStates[link] = state }
-        // Draw all random values for every message, even unused ones, so that one decision does not shift the
-        // random sequence of another.
+        // Draw every random value for every message, even if it goes unused. That way, dropping one message
+        // does not change the random decisions for later messages.
         let isLost = state.drop.nextBool(effect.drop)
         let isDouble = state.duplicate.nextBool(effect.duplicate)
         let isReordered = state.reorder.nextBool(effect.reorder)

@@ -186,7 +186,7 @@ extension EventGossip {
 }
 
 extension EventStream {
-    /// Creates the smallest stream identifier greater than `stream`.
+    /// Creates the successor of `stream`: the smallest stream ID that sorts after it.
     init(after stream: EventStream) {
         self = stream
         if process < .max {

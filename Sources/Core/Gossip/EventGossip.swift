@@ -5,9 +5,9 @@ public import Primitives
 
 /// The event gossip state of one node. Between two restarts, a node delivers each event at most once.
 ///
-/// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
+/// The caller sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
 public struct EventGossip: Sendable {
-    /// An action for the owner to perform.
+    /// An action for the caller of the state machine to perform.
     public enum Effect: Equatable, Sendable {
         /// Send a datagram of at most ``MembershipOptions/maxPayloadBytes`` bytes.
         case send(to: NodeID, payload: [UInt8])
@@ -17,12 +17,12 @@ public struct EventGossip: Sendable {
 
     struct StoredEvent: Sendable {
         var event: Event
-        /// The number of remaining rounds in which the event is pushed.
+        /// The number of remaining gossip rounds in which this node pushes the event to peers.
         var pushesLeft: Int
-        /// When to send the next receipt to the event's origin, and the backoff after that. Nil once the
-        /// origin has acknowledged the receipt.
+        /// When to send the next delivery receipt to the node that published the event, and the backoff after
+        /// that. Nil once that node has acknowledged the receipt.
         var receipt: (at: Instant, wait: Instant.TimeAmount)?
-        /// The nodes that have sent a receipt. Used only at the origin.
+        /// The nodes that have confirmed receiving the event. Used only on the node that published it.
         var reached: [NodeID: EventCoverage.Entry] = [:]
     }
 
@@ -53,11 +53,12 @@ public struct EventGossip: Sendable {
     var origins: Set<NodeID>
     var random: SeededRandom
     var rounds: UInt64 = 0
-    /// The stream at which the next digest starts, if not all streams fit into one digest.
+    /// The first event stream (publishing process) that the next anti-entropy digest lists. Digests continue
+    /// from here when not all streams fit into one datagram.
     var cursor = EventStream.first
     private var published: UInt64 = 0
-    /// The arrival positions of the newest event received and of the newest event dropped. A reader whose
-    /// position is before `lastDroppedPosition` has missed events.
+    /// The positions, in this node's arrival order, of the newest event received and of the newest event
+    /// dropped from the store. A reader whose position is before `lastDroppedPosition` has missed events.
     public private(set) var lastPosition: UInt64 = 0, lastDroppedPosition: UInt64 = 0
 
     /// Creates an empty store that exchanges events with the given peers.
@@ -146,7 +147,7 @@ public struct EventGossip: Sendable {
         }
     }
 
-    /// Restricts sending to these known nodes, for example to those not considered dead. Events are still
+    /// Restricts gossip to the given peers, for example to those not considered dead. Events are still
     /// accepted from all known nodes.
     public mutating func send(to peers: [NodeID]) {
         self.peers = Set(peers).intersection(origins).subtracting([localID]).sorted()
@@ -254,14 +255,14 @@ public struct EventGossip: Sendable {
         _ = counters.insert(id.counter)
         let index = seen.firstIndex { $0.stream > id.stream } ?? seen.count
         seen.insert((id.stream, counters), at: index)
-        // Remember the seen events of only two runs of each node: the current process and the one before its
-        // last restart.
+        // Track seen sequence numbers for only the two latest runs of each node: the current run and the one
+        // before its last restart.
         let processes = seen.filter { $0.stream.origin == id.origin }
         if processes.count > 2 { seen.removeAll { $0.stream == processes[0].stream } }
     }
 
-    /// Returns whether a stream comes from a process that is older than the two most recent processes of its
-    /// node, which are the only ones tracked.
+    /// Returns whether a stream's events were published before the two latest runs of their origin node. Only
+    /// those two runs are tracked.
     func isStale(_ stream: EventStream) -> Bool {
         let processes = seen.filter { $0.stream.origin == stream.origin }
         return processes.count >= 2 && stream.process < processes[0].stream.process

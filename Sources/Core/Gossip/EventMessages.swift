@@ -1,4 +1,4 @@
-// The binary encoding of event messages. The layout is described in this target's documentation.
+// The binary encoding of event messages. The layout is described in this module's documentation.
 
 internal import Primitives
 
@@ -19,8 +19,9 @@ struct EventFragment: Equatable, Sendable {
     }
 }
 
-/// A summary of the events that a node has seen in the streams `first...last`. If a stream in that range is
-/// not listed, the node has seen none of its events.
+/// An anti-entropy summary of the events that a node has seen in the streams `first...last`; a stream is the
+/// events of one publishing process. If a stream in that range is not listed, the node has seen none of its
+/// events.
 struct EventDigest: Equatable, Sendable {
     var wantsReply: Bool
     var first, last: EventStream

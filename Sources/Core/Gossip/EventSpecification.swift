@@ -12,7 +12,8 @@ public enum EventState: String, SpecifiedState {
     case spreading
     /// The event is stored, and is sent only to peers that lack it.
     case kept
-    /// The event was dropped or is no longer awaited, and will not be delivered again.
+    /// The event was removed from the store, or the node gave up waiting for it. The node will not deliver it
+    /// in the future.
     case forgotten
 
     /// A description of the state.

@@ -1,12 +1,13 @@
 public import Primitives
 
-/// Identifies an event by its origin node, that node's process, and a sequence number.
+/// Identifies an event by the node that published it, the run of that node (`process`), and a sequence
+/// number.
 public struct EventID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The node that published the event.
     public var origin: NodeID
     /// The number that identifies the run of the origin node. It increases with every restart.
     public var process: UInt64
-    /// The sequence number within that process, starting at 1.
+    /// The event's sequence number within one run of the origin node, starting at 1.
     public var counter: UInt64
 
     /// Creates an identifier.
@@ -67,11 +68,12 @@ public enum EventRejection: Error, Equatable, Sendable {
     case bodyTooLong
     /// The TTL is not positive, or exceeds ``EventOptions/maxTTL``.
     case badTTL
-    /// This node's own unexpired events already use half of the count or byte limit.
+    /// The unexpired events that this node published already fill half of the event store, by count or by
+    /// bytes.
     case tooMany
 }
 
-/// The settings of ``EventGossip``. This target's documentation explains the defaults.
+/// The settings of ``EventGossip``. This module's documentation explains the defaults.
 public struct EventOptions: Sendable, Equatable {
     /// The interval between gossip rounds.
     public var round = Instant.TimeAmount.milliseconds(200)
@@ -87,8 +89,8 @@ public struct EventOptions: Sendable, Equatable {
     /// Creates the default options.
     public init() {}
 
-    /// The maximum sizes of a topic and a body. A body is 4 KiB plus a prefix with its publication
-    /// timestamps.
+    /// The maximum sizes of an event's topic and body, in bytes. A body holds up to 4 KiB of payload, plus 18
+    /// bytes for the timestamps of its publication.
     public static let maxTopicBytes = 128, maxBodyBytes = 4_096 + 18
     /// The maximum time to live of an event.
     public static let maxTTL = Instant.TimeAmount.seconds(86_400)

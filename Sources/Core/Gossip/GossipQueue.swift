@@ -1,12 +1,13 @@
 internal import Primitives
 
-/// The updates waiting to be gossiped: the newest one per member, with the least transmitted first (SWIM,
-/// section 4.1; memberlist's TransmitLimitedQueue).
+/// The updates waiting to be gossiped. The queue holds the newest update per member, and sends the least
+/// often transmitted ones first (SWIM, section 4.1; memberlist's TransmitLimitedQueue).
 struct GossipQueue: Sendable {
     private struct Entry: Sendable {
         var update: GossipUpdate
         var sent: Int
-        /// Breaks ties between equally transmitted updates in favour of the newer one.
+        /// The update's insertion number. Of two updates that were sent equally often, the newer one is sent
+        /// first.
         var number: UInt64
     }
 
@@ -24,8 +25,9 @@ struct GossipQueue: Sendable {
 
     mutating func remove(about member: NodeID) { entries.removeAll { $0.update.member == member } }
 
-    /// Appends as many updates as fit. `urgent` goes first and is not counted as a transmission. Updates that
-    /// have been sent `limit` times are dropped.
+    /// Appends as many queued updates as fit in `capacity` bytes. `urgent` is written first, without
+    /// increasing its transmission count. Updates that have been sent `limit` times are removed from the
+    /// queue.
     mutating func encode(into writer: inout ByteWriter, capacity: Int, limit: Int, urgent: GossipUpdate?) {
         entries.sort { ($0.sent, $1.number) < ($1.sent, $0.number) }
         let start = writer.count

@@ -1,6 +1,5 @@
-// Logarithm and exponential functions, because this target imports only the standard library. The relative
-// error is about 1e-15, which is enough for timeouts and suspicion levels, and results are identical on every
-// machine.
+// Logarithm and exponential functions, implemented here because this module imports only the standard
+// library. Their relative error is about 1e-15, and their results are identical on every machine.
 
 /// The natural logarithm of a finite number above zero.
 func naturalLogarithm(_ value: Double) -> Double {

@@ -2,7 +2,8 @@
 
 public import Primitives
 
-/// A node's view of a member. Within one incarnation, a later case overrides an earlier one.
+/// A member's state as seen by one node. For the same incarnation of the member, a state listed later in this
+/// enum overrides one listed earlier.
 public enum MemberState: UInt8, Comparable, Sendable, CaseIterable {
     /// There is no evidence of a failure.
     case alive
@@ -61,9 +62,9 @@ public enum TransitionCause: Equatable, Sendable {
     case probeFailed(sequence: UInt32, helpers: [NodeID], nacks: Int)
     /// A peer gossiped an update that originated at `source`.
     case gossip(from: NodeID, source: NodeID)
-    /// The member refuted an update about its current process.
+    /// The member refuted being suspect or dead, without having restarted.
     case refuted(from: NodeID)
-    /// The member reported the change directly.
+    /// The member itself notified this node that it is leaving.
     case selfReported
     /// The suspicion timed out. The listed nodes had found the member unreachable.
     case suspicionExpired(by: [NodeID])

@@ -1,6 +1,7 @@
 internal import Primitives
 
-/// Probes one member per period, first directly and then through helpers (SWIM, sections 3.1 and 4.3).
+/// Probes one member per protocol period, first directly and then indirectly through other members, called
+/// helpers (SWIM, sections 3.1 and 4.3).
 extension Membership {
     /// Advances the current probe, and starts the next one when the period ends.
     mutating func advanceProbe(at now: Instant, into effects: inout [Effect]) {
@@ -29,8 +30,8 @@ extension Membership {
         send(.ping(number), to: target, at: now, into: &effects)
     }
 
-    /// Pings a dead member, which may have restarted or become reachable again. The ping says that it is
-    /// considered dead, so that it can refute that.
+    /// Pings a dead member, which may have restarted or become reachable again. The ping carries the update
+    /// that declares the member dead, so that the member can refute it.
     private mutating func probeDead(at now: Instant, into effects: inout [Effect]) {
         let dead = members.filter { $0.state == .dead }.map(\.id)
         guard !dead.isEmpty else { return }
@@ -96,13 +97,14 @@ extension Membership {
         members[index].reachedIndirectly = probe.isAckedIndirectly
         if probe.isAckedIndirectly {
             health.adjust(-1)
-            // One missed direct ack may be just a lost datagram, so probe the same member again in the next
-            // period. Two misses indicate a broken link.
+            // One missed direct ack may be just a lost datagram. Probe the same member again in the next
+            // period to find out whether the direct link is broken.
             if missed == 1 { retryTarget = probe.target }
             return
         }
         counters.failedProbes += 1
-        // Missing nacks suggest that this node itself is failing to receive messages.
+        // Helpers send a nack if they can't reach the target either. Each missing nack suggests that this
+        // node itself is losing messages, so worsen its own health score.
         health.adjust(probe.helpers.isEmpty ? 1 : probe.helpers.count - probe.nacks.count)
         guard members[index].state <= .suspect else { return }
         let update = GossipUpdate(

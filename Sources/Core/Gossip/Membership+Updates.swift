@@ -89,8 +89,8 @@ extension Membership {
         members[index].confirmers = suspicions[suspicion].confirmers
     }
 
-    /// Pings suspects whose suspicion is about to time out. In a small or lossy cluster, a suspect may not
-    /// have learned that it is suspected.
+    /// Pings each suspected member shortly before it would be declared dead. In a small or lossy cluster,
+    /// gossip may not have informed the member that it is suspected.
     mutating func pingSuspects(at now: Instant, into effects: inout [Effect]) {
         for index in suspicions.indices where suspicions[index].nextPing <= now {
             suspicions[index].recordPing(at: now)
@@ -115,8 +115,8 @@ extension Membership {
     private mutating func respond(to update: GossipUpdate, at now: Instant, into effects: inout [Effect]) {
         guard update.overrides(isLeaving ? .left : .alive, incarnation) else { return }
         if isPlanted(.nobodyObjects) { return }
-        // Adopt the update's process number. If the clock was set back, an earlier run of this node may have
-        // had a higher number than the current run.
+        // Take the process number from the update, so that the refutation overrides it. If the wall clock was
+        // set back, an earlier run of this node may have used a higher number than the current run.
         incarnation = Incarnation(
             process: update.incarnation.process, refutation: update.incarnation.refutation + 1)
         updates.add(localUpdate)

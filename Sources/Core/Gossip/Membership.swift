@@ -6,9 +6,9 @@ public import Primitives
 
 /// One node's view of which members are alive. It is informational, and never used to decide a quorum.
 ///
-/// The owner sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
+/// The caller sends the emitted datagrams, which may be lost, and calls ``wake(at:into:)`` at ``deadline``.
 public struct Membership: Sendable {
-    /// An action for the owner to perform.
+    /// An action for the caller of the state machine to perform.
     public enum Effect: Equatable, Sendable {
         /// Send a datagram of at most ``MembershipOptions/maxPayloadBytes`` bytes.
         case send(to: NodeID, payload: [UInt8])
@@ -22,13 +22,13 @@ public struct Membership: Sendable {
         var state = MemberState.alive
         var incarnation = Incarnation(process: 0)
         var since: Instant
-        /// The nodes that found the member unreachable. Kept after it is declared dead.
+        /// The nodes that found the member unreachable. The list is kept after the member is declared dead.
         var confirmers: [NodeID] = []
         var lastHeard: Instant?
         var lastIndirectAck: Instant?
         var roundTrip: Instant.TimeAmount?
         var smoothed: Instant.TimeAmount?
-        /// The number of consecutive probes without a direct ack, or nil if it was never probed.
+        /// The number of consecutive probes without a direct ack, or nil if the member was never probed.
         var missed: Int?
         /// When the first of the consecutive unacknowledged probes was sent.
         var missedSince: Instant?
@@ -146,7 +146,8 @@ public struct Membership: Sendable {
         let previousIncarnation = incarnation
         for update in updates { handle(update, from: peer, at: now, into: &effects) }
         act(on: message, from: peer, at: now, into: &effects)
-        // Send a refutation immediately, unless the ack of a ping already carries it.
+        // A changed incarnation means that this node has just refuted a suspicion. Send the refutation now,
+        // unless the message was a ping, whose ack already carries it.
         if incarnation != previousIncarnation, !message.body.isPing {
             send(.gossip, to: peer, at: now, into: &effects)
         }

@@ -1,4 +1,4 @@
-// The binary encoding of membership messages. The layout is described in this target's documentation.
+// The binary encoding of membership messages. The layout is described in this module's documentation.
 
 internal import Primitives
 
@@ -9,7 +9,8 @@ struct MembershipMessage: Equatable, Sendable {
         case ping(UInt32)
         /// Asks the receiver to probe the given node on the sender's behalf.
         case pingRequest(UInt32, NodeID)
-        /// The given node is alive. It is either the sender or the target of an indirect probe.
+        /// Confirms that the given node is alive. That node is either the sender itself or the target of an
+        /// indirect probe.
         case ack(UInt32, NodeID)
         /// The sender is alive, but has no ack yet from the target of the indirect probe.
         case nack(UInt32, NodeID)
@@ -25,7 +26,7 @@ struct MembershipMessage: Equatable, Sendable {
     var isLeaving: Bool
     /// The sender's local health score.
     var health: UInt8
-    /// The length of the sender's last pause in milliseconds, or zero if there was none recently.
+    /// The length of the sender's last process pause in milliseconds, or zero if there was none recently.
     var paused: UInt64
 
     func encode(into writer: inout ByteWriter) {

@@ -1,8 +1,8 @@
 public import Primitives
 
-/// The settings of ``Membership``. This target's documentation explains the defaults.
+/// The settings of ``Membership``. This module's documentation explains the defaults.
 public struct MembershipOptions: Sendable, Equatable {
-    /// The protocol period. One probe starts in each (SWIM's T').
+    /// The SWIM protocol period (T'). A node starts one probe per period.
     public var period = Instant.TimeAmount.seconds(1)
     /// How long to wait for a direct ack before probing indirectly.
     public var probeTimeout = Instant.TimeAmount.milliseconds(500)
@@ -15,9 +15,11 @@ public struct MembershipOptions: Sendable, Equatable {
     public var suspicionMaxMultiplier = 3.0
     /// The number of confirmations that reduce the suspicion timeout to its minimum (Lifeguard's K).
     public var confirmations = 2
-    /// The number of pings sent to a suspect during the last probe timeout before it is declared dead.
+    /// The number of extra pings sent to a suspected member just before it is declared dead. They are spread
+    /// over one ``probeTimeout``.
     public var finalPings = 4
-    /// How often an update is retransmitted, before scaling by log2 of the cluster size (SWIM's lambda).
+    /// The number of times that an update is retransmitted is this value times log2 of the cluster size
+    /// (SWIM's lambda).
     public var retransmitMultiplier = 3
     /// The number of periods between probes of a dead member.
     public var deadProbeEvery = 4

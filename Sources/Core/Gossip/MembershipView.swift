@@ -20,7 +20,7 @@ public struct MembershipCounters: Equatable, Sendable {
     public var deaths: UInt64 = 0, deathsRefuted: UInt64 = 0
     /// The number of times that this node refuted being suspect or dead.
     public var selfRefutations: UInt64 = 0
-    /// The number of pauses that this node detected in itself.
+    /// The number of times that this node detected that its own process had been paused.
     public var pauses: UInt64 = 0
     /// Datagrams sent, and payload bytes sent and received.
     public var sent: UInt64 = 0, bytesSent: UInt64 = 0, bytesReceived: UInt64 = 0
@@ -44,13 +44,13 @@ public enum Reachability: String, Sendable {
 public enum Diagnosis: String, Sendable {
     /// The member responds.
     case healthy
-    /// The member responds, and reports a recent pause.
+    /// The member responds, and reports that its process was recently paused.
     case paused
     /// This node receives the member's messages but no acks, so this node's datagrams are not reaching the
     /// member.
     case onewayTo = "oneway_to"
-    /// Other nodes reach the member, but this node receives nothing from it. The inbound direction, or both,
-    /// are blocked.
+    /// Other nodes reach the member, but this node receives nothing from it. Traffic from the member to this
+    /// node is blocked, and possibly the reverse direction too.
     case onewayFrom = "oneway_from"
     /// No node reaches the member. It has crashed, is paused, or is partitioned.
     case silent
@@ -144,8 +144,8 @@ extension Membership {
         of member: Member, _ reachability: Reachability, _ paused: Instant.TimeAmount?, at now: Instant
     ) -> Diagnosis {
         if member.state == .left { return .left }
-        // The member probes this node once every `members.count` periods on average, and at worst half as
-        // often.
+        // A healthy member probes this node every `members.count` periods on average, with gaps of up to
+        // twice that long. A longer silence is abnormal.
         let maxSilence = options.period * (2 * members.count + 2)
         let isHeardRecently = member.lastHeard.map { now - $0 < maxSilence } ?? false
         switch reachability {
@@ -155,7 +155,8 @@ extension Membership {
         case .indirect:
             if member.missed == 1 { return .healthy }
             guard isHeardRecently else { return .onewayFrom }
-            // Only a message received after the first missed ack shows that the inbound direction works.
+            // Diagnose a one-way failure only if a message from the member arrived after this node's probes
+            // began to go unanswered.
             return member.lastHeard ?? .zero > member.missedSince ?? .zero ? .onewayTo : .healthy
         case .none: return .silent
         }

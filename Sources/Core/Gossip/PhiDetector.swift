@@ -12,9 +12,10 @@ public struct PhiDetector: Sendable {
         case unknown
         /// The peer's silence is normal: phi is below the threshold ``PhiDetector/doubtful``.
         case expected
-        /// Below ``PhiDetector/hopeless``.
+        /// The peer's silence is unusually long: phi has reached ``PhiDetector/doubtful`` but is below
+        /// ``PhiDetector/hopeless``.
         case doubtful
-        /// At or above ``PhiDetector/hopeless``.
+        /// The peer has probably failed: phi is at or above ``PhiDetector/hopeless``.
         case hopeless
     }
 
@@ -24,12 +25,12 @@ public struct PhiDetector: Sendable {
     /// The phi value at which a peer counts as failed. A live peer's silence lasts this long once in a
     /// hundred million times.
     public static let hopeless = 8.0
-    /// The number of intervals that are kept.
+    /// The number of recent intervals between messages that are kept as samples.
     static let window = 64
     /// The minimum number of intervals needed for an estimate.
     static let minSamples = 4
-    /// The minimum standard deviation in seconds, so that a perfectly regular peer may still be slightly
-    /// late.
+    /// The minimum standard deviation of the message intervals, in seconds. Without it, a perfectly regular
+    /// peer would look failed as soon as one message is slightly late.
     static let minDeviation = 0.1
 
     private var last: Instant?
@@ -61,7 +62,8 @@ public struct PhiDetector: Sendable {
         // understates the variance.
         let deviation = max(Self.minDeviation, mean / 5, variance.squareRoot())
         let y = (Double((now - last).nanoseconds) / 1e9 - mean) / deviation
-        // The normal distribution's tail by the logistic approximation, as in Akka's detector: 1 / (1 + e^x).
+        // Approximate the tail probability of the normal distribution by 1 / (1 + e^x), as Akka's failure
+        // detector does.
         let x = y * (1.5976 + 0.070566 * y * y)
         // ln(1 + e^x) without overflow.
         let logarithm =

@@ -15,15 +15,16 @@ struct EventStream: Hashable, Comparable, Sendable {
 
 /// The sequence numbers seen from one process, as sorted, non-adjacent ranges.
 struct SeenCounters: Equatable, Sendable {
-    /// The maximum number of ranges. Beyond it, the lowest gap is treated as seen.
+    /// The maximum number of ranges. If there would be more, the two lowest ranges are merged, and the
+    /// missing sequence numbers between them count as seen.
     static let maxRanges = 64
 
     private(set) var ranges: [ClosedRange<UInt64>] = []
 
     func contains(_ counter: UInt64) -> Bool { ranges.contains { $0.contains(counter) } }
 
-    /// Adds a counter that is not yet in the set. Returns the number of other counters that are now treated
-    /// as seen because their gap was closed.
+    /// Adds a sequence number that is not yet in the set. Returns how many missing numbers now count as seen
+    /// because ranges were merged to stay within ``maxRanges``.
     mutating func insert(_ counter: UInt64) -> UInt64 {
         let index = ranges.firstIndex { $0.lowerBound > counter } ?? ranges.count
         ranges.insert(counter...counter, at: index)
@@ -63,7 +64,7 @@ struct SeenCounters: Equatable, Sendable {
         for index in 0..<count {
             let (lower, lowerOverflowed) = end.addingReportingOverflow(try reader.varint())
             let (upper, upperOverflowed) = lower.addingReportingOverflow(try reader.varint())
-            // Adjacent ranges are invalid, because they would have been merged.
+            // Reject adjacent ranges: a valid sender would have merged them into one.
             guard !lowerOverflowed, !upperOverflowed, upper < .max, lower > 0, index == 0 || lower > end + 1
             else {
                 throw .malformed

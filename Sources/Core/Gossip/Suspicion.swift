@@ -22,7 +22,8 @@ struct Suspicion: Sendable {
         remainingPings = options.finalPings
         pingInterval = Instant.TimeAmount(
             nanoseconds: options.probeTimeout.nanoseconds / Int64(max(1, options.finalPings)))
-        // A small cluster has too few nodes to confirm a suspicion (memberlist does the same).
+        // If the cluster has too few other nodes to supply the confirmations, expect none and use the minimum
+        // timeout (as HashiCorp's memberlist does).
         expectedConfirmations = members - 2 < options.confirmations ? 0 : options.confirmations
         let scale = max(1, binaryLogarithm(Double(max(2, members))))
         minTimeout = options.period * (options.suspicionPeriods * scale)
@@ -44,7 +45,8 @@ struct Suspicion: Sendable {
     /// When the next ping is due.
     var nextPing: Instant { remainingPings == 0 ? .never : deadline - pingInterval * Double(remainingPings) }
 
-    /// Records a ping. Other overdue pings are skipped.
+    /// Records that a ping was sent to the suspected member. Any other pings that are already overdue are
+    /// skipped.
     mutating func recordPing(at now: Instant) {
         repeat { remainingPings -= 1 } while nextPing <= now
     }
@@ -59,7 +61,7 @@ struct Suspicion: Sendable {
         return confirmers.count - 1 <= expectedConfirmations
     }
 
-    /// Extends the timeout by the length of this node's own pause.
+    /// Extends the suspicion timeout by `span`, the time for which this node's own process was paused.
     mutating func postpone(by span: Instant.TimeAmount) { start = start + span }
 }
 

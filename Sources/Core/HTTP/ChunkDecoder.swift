@@ -58,7 +58,7 @@ struct ChunkDecoder: Sendable {
 
     private static let badEnd = ProtocolError.bad("a chunk's length does not match its declared size")
 
-    /// The content of the line at `start`, if it is complete.
+    /// Returns the content of the line at `start`, or nil if the line is incomplete.
     private static func line(
         _ input: [UInt8], at start: Int, limit: Int, _ tooLong: ProtocolError
     ) throws(ProtocolError) -> Range<Int>? {

@@ -19,7 +19,8 @@ extension Connection {
         guard phase != .ended else { return }
         precondition(phase == .responding, "no request is awaiting a response")
         willOutput(at: context)
-        // After a 421, the client should find the right server instead of reusing this connection.
+        // Close the connection after a 421 (Misdirected Request), so that the client reconnects and can reach
+        // the right server.
         var isMisdirected = response.status == 421
         if isPlanted(.keepsMisdirected) { isMisdirected = false }
         let closes = response.closes || isMisdirected || willClose
@@ -37,11 +38,11 @@ extension Connection {
         completeResponse(closes: closes, at: context)
     }
 
-    /// Starts a streamed response. It uses `Content-Length` if `length` is given, and otherwise chunked
-    /// coding, or for HTTP/1.0 ends by closing. `head.body` is the first part of the body. Does nothing if
-    /// the connection has ended. Traps if no request is awaiting a response.
+    /// Starts a streamed response whose body begins with `head.body`. The body is delimited by
+    /// `Content-Length` if `length` is given, and otherwise by chunked coding or, in HTTP/1.0, by closing.
+    /// Does nothing if the connection has ended. Traps if no request is awaiting a response.
     ///
-    /// A half-close by the client ends the stream, unless it has a `length` or `isFinite` is true.
+    /// A half-close by the client ends the stream, unless `length` is given or `isFinite` is true.
     public mutating func beginStream(
         _ head: Response, length: Int? = nil, isFinite: Bool = false, at context: TickContext
     ) {
@@ -86,8 +87,8 @@ extension Connection {
     /// queued.
     public var streamCapacity: Int { max(0, limits.outputBuffer - outputCount) }
 
-    /// Ends the stream after `last`, which is accepted even if the buffer is full. If the stream is shorter
-    /// than its declared length, the connection closes so that the client detects the truncation.
+    /// Writes the final bytes `last`, even if the buffer is full, and ends the stream. If the stream is
+    /// shorter than its declared length, the connection closes so that the client detects the truncation.
     public mutating func endStream(_ last: [UInt8] = [], at context: TickContext) {
         guard phase == .streaming else { return }
         willOutput(at: context)

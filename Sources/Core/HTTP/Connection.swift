@@ -29,7 +29,8 @@ public struct Connection: Sendable {
         case responding
         /// Sending a streamed response. Next: head (stream complete) or ended.
         case streaming
-        /// No more requests. The connection only flushes, lingers and closes.
+        /// No more requests are accepted. The connection flushes its output, briefly discards further input,
+        /// and closes.
         case ended
     }
 
@@ -52,7 +53,8 @@ public struct Connection: Sendable {
     var minorVersion: UInt8 = 1
     var keepsAlive = true
     var stream = StreamFraming.none
-    /// Whether the stream is a finite response, which a half-closed client still receives.
+    /// Whether the streamed response is finite. A finite stream continues after the client closes its sending
+    /// side.
     var isFinite = false
 
     // Output. Unwritten bytes start at `written`.
@@ -113,8 +115,8 @@ extension Connection {
         if phase != .streaming { advance(at: context, fresh: false) } else if !isFinite { abandon() }
     }
 
-    /// Whether the driver should read. False while too much input or output is buffered, and after the end of
-    /// input.
+    /// Whether the caller should read from the socket. False while too much input or output is buffered, and
+    /// after the end of input.
     public var wantsRead: Bool {
         if isAbandoned || peerHasEnded { return false }
         switch phase {
@@ -251,14 +253,14 @@ extension Connection {
 // MARK: - Requests
 
 extension Connection {
-    /// Returns the next request, once, if it is complete and the previous response has been sent.
+    /// Removes and returns the next request, if it is complete and the previous response has been sent.
     public mutating func nextRequest() -> Request? {
         guard phase == .ready, !isAbandoned else { return nil }
         phase = .responding
         return pending.take()
     }
 
-    /// Whether a request was returned and its response is not complete.
+    /// Whether a request was handed to the handler and its response is not yet complete.
     public var isResponding: Bool { phase == .responding || phase == .streaming }
 
     /// Whether the current response is a stream.
@@ -318,11 +320,11 @@ extension Connection {
     /// The number of bytes queued for writing.
     public var outputCount: Int { outgoing.count - written }
 
-    /// The capacity of the output buffer, which shrinks only when it is empty. The small buffer of an idle
-    /// connection does not count.
+    /// The memory allocated for the output buffer, in bytes, or 0 if the buffer is empty. The buffer shrinks
+    /// only when it is empty.
     public var bufferedOutput: Int { outgoing.isEmpty ? 0 : outgoing.capacity }
 
-    /// When the client last accepted queued output; nil if nothing is queued.
+    /// The time of the last progress in writing queued output to the client; nil if nothing is queued.
     public var stalledSince: Instant? { outputCount > 0 ? outputProgress : nil }
 
     /// Calls `body` with the bytes queued for writing.
@@ -342,12 +344,13 @@ extension Connection {
             outgoing.removeAll(keepingCapacity: outgoing.capacity <= 8192)
             written = 0
         } else if written >= max(limits.outputBuffer, outgoing.count / 2) {
-            // This happens rarely enough that the copying is amortized to one move per byte.
+            // Drop the written prefix only when it is at least half the buffer, so that copying is amortized
+            // to one move per byte.
             outgoing.removeSubrange(..<written)
             written = 0
         }
         guard phase == .head else { return }
-        // A client that is still reading the last response is not idle.
+        // Restart the idle timeout, because a client that is still reading the last response is not idle.
         if !headBegan, !isFirst, !isDraining { headDeadline = context.now + limits.keepAliveIdle }
         if cursor < input.count || peerHasEnded { advance(at: context, fresh: false) }
     }
@@ -367,7 +370,7 @@ extension Connection {
         phase == .ended && outputCount == 0 && !peerHasEnded && !hasShutDown && !isAbandoned
     }
 
-    /// The driver has shut down the sending side.
+    /// Records that the caller has shut down the socket's sending side.
     public mutating func didShutdown(at context: TickContext) {
         hasShutDown = true
         lingered = 0
@@ -411,7 +414,8 @@ extension Connection {
         switch phase {
         case .head where headBegan, .length, .chunks:
             reject(ProtocolError(.requestTimeout, "the request did not arrive in time").response, at: context)
-        // The client may not have read the last response yet, and another request may be in transit.
+        // During shutdown, close gracefully: the client may not have read the last response yet, and another
+        // request may be in transit.
         case .head where isDraining: end()
         case .head, .ended: abandon()
         case .ready, .responding, .streaming: break

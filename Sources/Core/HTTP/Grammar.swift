@@ -13,7 +13,7 @@ func isValueByte(_ byte: UInt8) -> Bool { byte >= 0x20 && byte != 0x7f || byte =
 
 /// Whether all bytes are valid in a field value.
 func areValueBytes(_ bytes: Span<UInt8>) -> Bool {
-    // No early exit, so that the loop is vectorized: bearer tokens are long.
+    // Bearer tokens make values long, so this loop has no early exit, which lets the compiler vectorize it.
     var invalid: UInt8 = 0
     for offset in bytes.indices { invalid |= isValueByte(bytes[offset]) ? 0 : 1 }
     return invalid == 0
@@ -51,7 +51,8 @@ func forEachElement(_ bytes: Span<UInt8>, _ range: Range<Int>, _ body: (Range<In
 }
 
 /// Whether `range` is empty or `host [":" port]` (RFC 3986, section 3.2) without user information. The RFC
-/// allows commas in names, but they are rejected because they would form a list of hosts.
+/// allows commas in host names, but they are rejected here because the value could be read as a list of
+/// hosts.
 func isAuthority(_ bytes: Span<UInt8>, _ range: Range<Int>) -> Bool {
     var offset = range.lowerBound
     let end = range.upperBound

@@ -43,7 +43,7 @@ struct HeadParser: Sendable {
         while true {
             if !hasRequestLine, line < bytes.count {
                 let first = bytes[line]
-                // Reject other protocols by their first byte instead of waiting for a line end.
+                // Reject non-HTTP input by its first byte instead of waiting for a line end.
                 guard isTokenByte(first) || first == 13 || first == 10 else {
                     throw HeadParser.badRequestLine
                 }
@@ -81,8 +81,8 @@ struct HeadParser: Sendable {
             authority = host.lowerBound - fieldsStart..<host.upperBound - fieldsStart
         }
         let path = path.isEmpty ? [UInt8(ascii: "/")] : copy(path)
-        // Release the parser's reference to the header lines now, while they are in the CPU cache, rather
-        // than after the response.
+        // Drop the parser's reference to `lines` now, while the array is in the CPU cache. Releasing it after
+        // the response would be slower.
         defer { lines = [] }
         return Request(
             method: method, path: path, query: copy(query), minorVersion: minorVersion,
@@ -321,8 +321,8 @@ struct HeadParser: Sendable {
         }
     }
 
-    /// Accepts only `chunked`. A list that ends in it contains an unsupported coding (501). Anything else
-    /// makes the body's length ambiguous (400).
+    /// Checks that `Transfer-Encoding` is exactly `chunked`. Other codings before a final `chunked` are
+    /// unsupported (501). Any other value makes the body's length ambiguous (400).
     private func validate(_ bytes: Span<UInt8>, coding: Range<Int>) throws(ProtocolError) {
         if equals(bytes, coding, "chunked") { return }
         var (isList, chunked, endsChunked) = (true, 0, false)
@@ -344,7 +344,8 @@ func firstLineFeed(_ bytes: Span<UInt8>, from start: Int) -> Int? {
     var offset = start
     let ones: UInt64 = 0x0101_0101_0101_0101
     while offset + 8 <= bytes.count {
-        // Test eight bytes at a time: XOR turns a line feed into zero, and only a zero byte starts a borrow.
+        // Search eight bytes at a time: the XOR turns each line feed into a zero byte, and the next line
+        // tests whether the word has a zero byte.
         let word = unsafe bytes.bytes.unsafeLoadUnaligned(fromByteOffset: offset, as: UInt64.self) ^ ones * 10
         if (word &- ones) & ~word & (ones << 7) != 0 { break }
         offset += 8

@@ -4,8 +4,8 @@ public import Primitives
 ///
 /// Sizes are in bytes.
 public struct Limits: Sendable {
-    /// The maximum length of the request line, without its line end (414). It fits two maximum-length keys,
-    /// the bounds of a range, with every byte percent-encoded.
+    /// The maximum length of the request line, without its line end; longer lines get status 414. It is large
+    /// enough for a range query with two maximum-length keys, fully percent-encoded.
     public var requestLine = 28 * 1024
     /// The maximum length of a header line, without its line end (431). At most 65,535.
     public var fieldLine = 8 * 1024
@@ -17,8 +17,8 @@ public struct Limits: Sendable {
     public var body = 2 * 1024 * 1024
     /// Body limits by raw path prefix (without `/api/v1`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
-    /// The maximum total size of all partially received request bodies in a server (503). One body is exempt
-    /// from the total.
+    /// The maximum total size of all partially received request bodies in a server; beyond it, requests get
+    /// status 503. One body is exempt from the total.
     public var partialBodies = 256 * 1024 * 1024
     /// The maximum length of a chunk size line, including extensions (400).
     public var chunkLine = 256
@@ -36,8 +36,8 @@ public struct Limits: Sendable {
     public var bodyRate = 1024
     /// How long a connection may be idle between requests before it is closed silently.
     public var keepAliveIdle = Instant.TimeAmount.seconds(75)
-    /// How long a connection must be idle before it is closed silently during shutdown. Until then a request
-    /// may be in transit.
+    /// How long a connection must be idle before it is closed silently during shutdown. The delay lets a
+    /// request that is already in transit arrive.
     public var drainIdle = Instant.TimeAmount.milliseconds(500)
     /// How long the client may accept no queued output before the connection is dropped.
     public var writeTimeout = Instant.TimeAmount.seconds(10)
@@ -48,10 +48,11 @@ public struct Limits: Sendable {
     /// The amount of queued output above which a stream rejects writes and the next pipelined request is held
     /// back.
     public var outputBuffer = 256 * 1024
-    /// The amount of unread input behind the current request at which reading stops.
+    /// Reading from the socket pauses when this many bytes of pipelined input are buffered behind the current
+    /// request.
     public var inputBuffer = 64 * 1024
 
-    /// The limits of a Parley node.
+    /// Creates the default limits, which a Parley node uses.
     public init() {}
 
     /// A body limit for a path prefix.

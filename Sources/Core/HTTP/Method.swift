@@ -15,7 +15,7 @@ public enum Method: UInt8, Sendable, Hashable, CaseIterable {
     case patch
     /// Lists the allowed methods.
     case options
-    /// Requests an echo. Routed like the others, so that the response is 405.
+    /// Requests an echo. It is routed like any other method and has no route, so the response is 405.
     case trace
     /// Requests a tunnel. The connection itself responds with 501.
     case connect

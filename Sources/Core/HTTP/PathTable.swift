@@ -1,4 +1,5 @@
-// The router without its handlers. It is not generic, so that it is compiled once and runs fast.
+// The router's path matching. It is separate from the generic `Router`, so that it is compiled once and
+// avoids slow unspecialized generic code.
 
 /// Maps path patterns to indexes in the route table.
 struct PathTable: Sendable {
@@ -74,7 +75,7 @@ struct PathPattern: Sendable {
     }
 
     let text: String
-    /// The bytes before the first capture.
+    /// The pattern's literal prefix: the bytes before the first capture.
     let literal: [UInt8]
     /// The segments after ``literal``: captures, and the literals between them, including slashes.
     let segments: [Segment]

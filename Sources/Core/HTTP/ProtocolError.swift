@@ -61,7 +61,8 @@ public struct ProtocolError: Error, Sendable {
 
     static func bad(_ detail: StaticString) -> ProtocolError { ProtocolError(.badRequest, detail) }
 
-    /// The response, as problem details (RFC 9457). The texts are our own literals and need no escaping.
+    /// The error as a problem details response (RFC 9457). Its strings are literals from this module and need
+    /// no JSON escaping.
     var response: Response {
         let code = code.rawValue
         let body =

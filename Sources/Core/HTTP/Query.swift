@@ -19,7 +19,7 @@ public struct Query: Sendable, Equatable {
         public let name: String
         /// The decoded value; empty for `?name` as for `?name=`.
         public let value: [UInt8]
-        /// Whether there was a `=`.
+        /// Whether the parameter's name was followed by `=`.
         public let hasValue: Bool
 
         /// The value as text, or nil if it is not UTF-8.
@@ -56,7 +56,7 @@ public struct Query: Sendable, Equatable {
         self.parameters = parameters
     }
 
-    /// No parameters.
+    /// Creates a query without parameters.
     public init() { parameters = [] }
 
     /// The first parameter with this name.

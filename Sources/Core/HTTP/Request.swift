@@ -82,8 +82,8 @@ public struct Request: Sendable {
     /// The requested host and port, from an absolute target or else from `Host`; empty if there is neither.
     public var authority: ArraySlice<UInt8> { head[authorityStart..<authorityEnd] }
 
-    /// Whether the request has a length or a transfer coding. Without either, the body is absent rather than
-    /// empty (411 where a value is required).
+    /// Whether the request has a body, a `Content-Length` or a `Transfer-Encoding`. If not, the body is
+    /// absent rather than empty, and routes that require a body respond with 411.
     public var declaresBody: Bool {
         !body.isEmpty || field("content-length") != nil || field("transfer-encoding") != nil
     }

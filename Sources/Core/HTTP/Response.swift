@@ -11,7 +11,8 @@ public struct Response: Sendable {
     public var tag: UInt8 = 0
     /// The field lines, each with its line end.
     private(set) var lines: [UInt8] = []
-    /// A one-hash Bloom filter of the field names, so that the first `setField` for a name need not search.
+    /// A one-hash Bloom filter of the header names set so far. It lets `setField` skip the search for an
+    /// existing header when the name is new.
     private var nameFilter: UInt64 = 0
 
     /// Creates a response.

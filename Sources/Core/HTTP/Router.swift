@@ -42,9 +42,10 @@ public struct Captures: Sendable {
 public enum RouteMatch<Handler: Sendable>: Sendable {
     /// A route matches. `HEAD` uses the `GET` route unless it has its own.
     case found(Route<Handler>, Captures)
-    /// The path is known, the method is not: 405 with this `Allow`.
+    /// The path matches a route but the method does not. Respond with 405 and this `Allow` header.
     case methodNotAllowed(allow: String)
-    /// `OPTIONS` without a route of its own: 204 with this `Allow`.
+    /// An `OPTIONS` request for a known path without an `OPTIONS` route. Respond with 204 and this `Allow`
+    /// header.
     case options(allow: String)
     /// No pattern matches: 404.
     case notFound
@@ -58,7 +59,7 @@ public enum RouteMatch<Handler: Sendable>: Sendable {
 /// path can't mean one route here and another to a proxy. Captures are then decoded once, so `%2F` inside a
 /// capture is data. Every path is also served under `/api/v1`.
 public struct Router<Handler: Sendable>: Sendable {
-    /// The table, in the order given.
+    /// The routes, in the order passed to the initializer.
     public let routes: [Route<Handler>]
     private let table: PathTable
 

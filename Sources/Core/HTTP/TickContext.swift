@@ -1,6 +1,6 @@
 public import Primitives
 
-/// The context of one iteration of the driver's loop: the time, and the `Date` and `Server` lines for its
+/// The context of one event loop iteration: the current time, and the `Date` and `Server` header lines for
 /// responses. The lines are formatted once per second, not once per response.
 public struct TickContext: Sendable {
     /// The current monotonic time.

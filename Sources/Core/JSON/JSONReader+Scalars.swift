@@ -227,7 +227,7 @@ extension JSONReader {
         var isNegative: Bool
         /// Whether there is neither fraction nor exponent.
         var isInteger: Bool
-        /// The digits before fraction and exponent.
+        /// The byte range of the integer digits, before any fraction or exponent.
         var digits: Range<Int>
     }
 
@@ -269,7 +269,7 @@ extension JSONReader {
     private mutating func integerToken() throws(JSONError) -> NumberToken {
         guard try peek() == .number else { throw JSONError(.expectedNumber, at: position) }
         let token = try scanNumber()
-        // Languages with a single number type may write 2 as 2.0.
+        // Accept a fraction of only zeros, because languages with a single number type may write 2 as 2.0.
         let fraction = text[token.digits.upperBound..<token.end].dropFirst()
         guard fraction.allSatisfy({ $0 == UInt8(ascii: "0") }) else {
             throw JSONError(.notAnInteger, at: token.start)

@@ -38,7 +38,8 @@ public struct JSONReader: Sendable {
     public init(_ text: [UInt8]) throws(JSONError) {
         self.text = text
         if text.starts(with: [0xef, 0xbb, 0xbf]) { position = 3 }
-        // Every JSON text begins with an ASCII character, which has one zero byte in UTF-16.
+        // Detect UTF-16 by its byte order mark or by a zero byte: JSON begins with an ASCII character, and in
+        // UTF-16 one of its two bytes is zero.
         if text.starts(with: [0xff, 0xfe]) || text.starts(with: [0xfe, 0xff])
             || text.count > 1 && (text[0] == 0) != (text[1] == 0)
         {
@@ -185,7 +186,7 @@ public struct JSONReader: Sendable {
         }
     }
 
-    /// The first byte after white space, not consumed.
+    /// Skips white space and returns the next byte without consuming it.
     private mutating func nextByte() throws(JSONError) -> UInt8 {
         skipWhitespace()
         guard position < text.count else { throw JSONError(.unexpectedEnd, at: position) }

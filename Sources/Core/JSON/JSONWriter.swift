@@ -109,7 +109,7 @@ public struct JSONWriter: Sendable {
         appendDecimal(UInt64(number.magnitude), isNegative: number < 0)
     }
 
-    /// Writes a counter.
+    /// Writes a typed counter, such as a term or log index, as an integer.
     public mutating func number(_ counter: some Counter) { number(counter.rawValue) }
 
     /// Writes a number in its shortest exact form, or `null` if it is not finite, which JSON can't represent.
@@ -191,7 +191,7 @@ public struct JSONWriter: Sendable {
         self.number(number)
     }
 
-    /// Writes a counter member.
+    /// Writes a member whose value is a typed counter, such as a term or log index.
     public mutating func field(_ name: String, _ counter: some Counter) { field(name, counter.rawValue) }
 
     /// Writes a floating-point member.
@@ -206,8 +206,8 @@ public struct JSONWriter: Sendable {
         bool(value)
     }
 
-    /// Writes bytes as `"name":"…"` if they are valid UTF-8, and otherwise as `"name_b64":"…"`, so that a
-    /// client unaware of base 64 fails visibly.
+    /// Writes bytes as `"name":"…"` if they are valid UTF-8, and otherwise in base 64 as `"name_b64":"…"`.
+    /// The different name keeps a client from mistaking base 64 for the real value.
     public mutating func bytesField(_ name: String, _ data: ArraySlice<UInt8>) {
         if isUTF8(data.span) {
             self.name(name)

@@ -18,7 +18,7 @@ struct MemberNames: Sendable {
         if sets.last?.depth == starts.count + 1 { sets.removeLast() }
     }
 
-    /// Adds a name to the innermost object; false if it is there already.
+    /// Records a member name of the innermost open object. Returns false if the name is a duplicate.
     mutating func insert(_ name: String) -> Bool {
         let depth = starts.count
         if let last = sets.indices.last, sets[last].depth == depth {

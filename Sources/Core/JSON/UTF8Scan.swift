@@ -1,4 +1,5 @@
-// Scans bytes eight at a time. This dominates the cost of reading and writing strings.
+// String scanning dominates the cost of reading and writing JSON strings, so these functions scan eight bytes
+// at a time.
 
 /// Returns the number of bytes from `start` that need no escaping in a JSON string: printable ASCII except
 /// `"` and `\`.
@@ -13,7 +14,8 @@ func plainPrefix(_ bytes: Span<UInt8>, from start: Int) -> Int {
         let control = word &- 0x2020_2020_2020_2020
         let special =
             (control & ~word | (quotes &- ones) & ~quotes | (escapes &- ones) & ~escapes | word) & ones << 7
-        // The lowest set bit is exact; higher ones may be caused by a borrow.
+        // The lowest set bit of `special` marks the first byte that is not plain ASCII. Higher bits may be
+        // false positives from the subtractions' borrows.
         if special != 0 { return position + special.trailingZeroBitCount / 8 - start }
         position += 8
     }

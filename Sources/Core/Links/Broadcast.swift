@@ -1,14 +1,15 @@
-// Broadcast over perfect links, as a state machine that outputs messages to send and to deliver.
+// Broadcast over perfect links (reliable, duplicate-free point-to-point links), as a state machine that
+// outputs messages to send and to deliver.
 
 public import Primitives
 
 /// One node's state for all kinds of broadcast.
 ///
-/// The owner sends the emitted messages over perfect links (``DeliveryGuarantee/perfect``) under a message
-/// kind of their own, and passes in the messages that arrive. The guarantees hold only as long as the links
-/// do not expire a message, and a restarted process counts as crashed.
+/// The caller sends the emitted messages over perfect links (``DeliveryGuarantee/perfect``), using a link
+/// message kind reserved for broadcast, and passes in the messages that arrive. The guarantees hold only if
+/// no message expires on a link. A restarted process counts as crashed.
 public struct Broadcast: Sendable {
-    /// An action for the owner to perform.
+    /// An action for the caller of the state machine to perform.
     public enum Effect: Equatable, Sendable {
         /// Send these bytes to the peer over a perfect link.
         case send(to: NodeID, bytes: [UInt8])
@@ -16,7 +17,8 @@ public struct Broadcast: Sendable {
         case deliver(BroadcastMessage)
     }
 
-    /// A uniform broadcast message that some nodes may not have yet.
+    /// A message of a uniform broadcast (delivered only once a majority has it) that some nodes may not have
+    /// received yet.
     private struct Pending {
         var bytes: [UInt8]
         var holders: Set<NodeID>
@@ -64,7 +66,8 @@ public struct Broadcast: Sendable {
         return counters
     }
 
-    /// The number of pending uniform messages, and of causal messages held back.
+    /// The number of uniform broadcast messages that not all nodes have yet (`pending`), and of causal
+    /// messages waiting for their predecessors (`held`).
     public var load: (pending: Int, held: Int) { (pending.count, causal.heldCount) }
 
     /// Broadcasts a message to all nodes, including this one.
@@ -107,7 +110,8 @@ public struct Broadcast: Sendable {
             localCounters.malformed += 1
             return
         }
-        // A relayed copy of this node's own message only shows that the peer has it.
+        // When a peer relays this node's own message back, don't deliver it as a new message. For uniform
+        // broadcast, count it as that peer's acknowledgement.
         if message.id.origin == localID {
             return message.id.kind == .uniform ? confirm(message.id, by: peer, into: &effects) : ()
         }
@@ -151,8 +155,8 @@ public struct Broadcast: Sendable {
                 localCounters.overflows += 1
                 return
             }
-            // Relaying a message also acknowledges it, so relay it to all peers, including the one that sent
-            // it.
+            // In uniform broadcast, a relayed copy serves as the acknowledgement. So relay the message to all
+            // peers, including the one that sent it.
             relay(payload, except: [], into: &effects)
             pending[id] = Pending(bytes: message.bytes, holders: [localID, peer])
             checkQuorum(id, into: &effects)
@@ -194,7 +198,8 @@ public struct Broadcast: Sendable {
         if entry.holders.count == nodeCount { pending[id] = nil }
     }
 
-    /// Evicts the oldest delivered messages while the table is full. Returns false if none can be evicted.
+    /// Evicts the oldest already delivered messages from ``pending`` while it is full. Returns false if none
+    /// can be evicted.
     private mutating func evictIfFull() -> Bool {
         while pending.count >= options.maxPending || deliveredOrder.count > 2 * options.maxPending {
             guard let oldest = deliveredOrder.next() else { return false }

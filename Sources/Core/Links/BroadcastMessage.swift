@@ -1,4 +1,4 @@
-// The binary encoding of a broadcast message. The layout is described in this target's documentation.
+// The binary encoding of a broadcast message. The layout is described in this module's documentation.
 
 internal import Primitives
 

@@ -3,7 +3,7 @@
 public import Primitives
 
 /// The delivery guarantee of a broadcast (Cachin, Guerraoui and Rodrigues, chapter 3). Total order broadcast
-/// uses the Raft log and is not implemented in this target.
+/// uses the Raft log and is not implemented in this module.
 public enum BroadcastKind: UInt8, Sendable, CaseIterable {
     /// If the sender does not crash, all live nodes deliver the message (Algorithm 3.1).
     case bestEffort = 1
@@ -19,11 +19,13 @@ public enum BroadcastKind: UInt8, Sendable, CaseIterable {
 
 /// Identifies a broadcast message.
 public struct BroadcastID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The guarantee. Each kind has its own sequence numbers.
+    /// The kind of broadcast, which determines the delivery guarantee. Each kind has its own sequence
+    /// numbers.
     public var kind: BroadcastKind
-    /// The sending node and its process number.
+    /// The sending node, and its process number, which increases with every restart.
     public var origin: NodeID, process: UInt64
-    /// The sequence number within that process and kind, starting at 1.
+    /// The sequence number, starting at 1. It is counted separately for each sending process and kind of
+    /// broadcast.
     public var number: UInt64
 
     /// Kind, origin, process in hexadecimal and number: `uniform-3-18f2a-7`.
@@ -59,7 +61,8 @@ public struct BroadcastOptions: Sendable, Equatable {
     public var maxHeld = 1_024
     /// How long a causal message waits before its missing predecessors are skipped.
     public var causalTimeout = Instant.TimeAmount.seconds(5)
-    /// The maximum number of sequence numbers remembered per origin beyond the first gap.
+    /// The maximum number of sequence numbers remembered per sender for messages that arrived while an
+    /// earlier message is still missing.
     public var maxTrackedNumbers = 1_024
 
     /// Creates the default options.
@@ -74,8 +77,8 @@ public struct BroadcastCounters: Sendable, Equatable {
     public var duplicates: UInt64 = 0
     /// Messages that are malformed or come from a non-member.
     public var malformed: UInt64 = 0
-    /// Messages that were ignored because they come from a run of their sender that is no longer tracked, or
-    /// because their sequence number was already skipped.
+    /// Messages that were ignored because they arrived too late: they come from an old run of a sender that
+    /// has since restarted, or this node had given up waiting for them.
     public var late: UInt64 = 0
     /// Delivered uniform messages that were evicted before all nodes had them.
     public var evicted: UInt64 = 0

@@ -31,7 +31,7 @@ struct CausalDelivery: Sendable {
 
     private let maxHeld: Int
     private let timeout: Instant.TimeAmount
-    /// The delivered counts, by origin.
+    /// The vector clock: how many messages this node has delivered from each sender.
     private var vector: [NodeID: CausalEntry]
     /// The waiting messages by origin, ordered by process and sequence number.
     private var held: [NodeID: [Held]] = [:]
@@ -48,8 +48,8 @@ struct CausalDelivery: Sendable {
     /// The causal dependencies of a message sent now, ordered by node.
     var dependencies: [CausalEntry] { vector.values.filter { $0.count > 0 }.sorted { $0.node < $1.node } }
 
-    /// Records this node's own message, which is delivered immediately because all its predecessors already
-    /// are.
+    /// Records a message that this node broadcast. It never has to wait, because it depends only on messages
+    /// that this node has already delivered.
     mutating func recordOwn(_ id: BroadcastID) {
         vector[id.origin] = CausalEntry(node: id.origin, process: id.process, count: id.number)
     }
@@ -99,7 +99,7 @@ struct CausalDelivery: Sendable {
         return (entry.process, entry.count) <= (current.process, current.count)
     }
 
-    /// Delivers messages until all remaining ones are blocked.
+    /// Delivers held messages until every remaining one is waiting for a missing predecessor.
     private mutating func drain(into delivered: inout [Message]) {
         var madeProgress = true
         while madeProgress {
@@ -131,8 +131,8 @@ struct CausalDelivery: Sendable {
     /// Delivers the oldest message that depends on no other held message, and skips its missing predecessors.
     private mutating func skipMissing(into delivered: inout [Message]) {
         let heads = held.keys.sorted().compactMap { held[$0]?.first }
-        // A held message that depends on no other held message always exists, unless a peer sent inconsistent
-        // vectors.
+        // Find the held messages that don't depend on another held message. At least one exists, unless a
+        // peer sent inconsistent vector clocks.
         let free = heads.filter { head in !head.message.vector.contains { isHeld($0) } }
         guard let first = (free.isEmpty ? heads : free).min(by: { $0.since < $1.since }) else { return }
         let message = first.message

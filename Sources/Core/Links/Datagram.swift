@@ -1,5 +1,5 @@
 // The binary encoding of datagrams between nodes. A checksum detects corruption; with a cluster key, a MAC
-// also prevents forgery. The layout is described in this target's documentation.
+// also prevents forgery. The layout is described in this module's documentation.
 
 public import Primitives
 
@@ -18,9 +18,9 @@ public enum DatagramService: UInt8, Sendable, CaseIterable {
 /// A datagram between two nodes. It may be lost, duplicated, delayed or reordered, which makes it a fair-loss
 /// link (Cachin, Guerraoui and Rodrigues, section 2.4.2).
 public struct Datagram: Sendable, Equatable {
-    /// The maximum content size in bytes. With all headers, a datagram stays below 1,280 bytes as long as
-    /// node IDs are below 16,384 (1,279 bytes with a key). Every IPv6 path must carry that size unfragmented
-    /// (RFC 8200, section 5), and nearly all IPv4 paths do.
+    /// The maximum content size in bytes. It keeps a whole packet, with headers and MAC, below 1,280 bytes as
+    /// long as node IDs are below 16,384. Every IPv6 path carries that size unfragmented (RFC 8200, section
+    /// 5), and nearly all IPv4 paths do.
     public static let maxContentBytes = 1_200
 
     /// The sending node.

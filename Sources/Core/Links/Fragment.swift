@@ -38,9 +38,9 @@ public enum Fragment {
 /// Reassembles the fragmented messages of one peer. Fragments may be reordered or duplicated. A duplicate of
 /// a single-fragment message is returned again.
 ///
-/// Incomplete messages are evicted by newer ones. On a perfect link, a fragment is lost for good only if it
-/// expired, and at most one receive window of fragments is in flight. ``maxIncomplete`` messages contain more
-/// fragments than that window, so a message that could still complete is never evicted.
+/// When ``maxIncomplete`` messages are incomplete, a new one evicts an older one. On a perfect link this
+/// never evicts a message that could still complete: at most one receive window of fragments is in flight,
+/// and ``maxIncomplete`` messages have more fragments than that.
 public struct Reassembler: Sendable {
     private struct Incomplete: Sendable {
         var number: UInt64

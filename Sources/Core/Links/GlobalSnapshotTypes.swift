@@ -4,7 +4,8 @@ public import Primitives
 
 /// Identifies a global snapshot, which is a consistent cut across all nodes.
 public struct GlobalSnapshotID: Hashable, Comparable, Sendable, CustomStringConvertible {
-    /// The maximum number of concurrent snapshots, and thus of snapshot tags on a message.
+    /// The maximum number of concurrent snapshots. This also limits the number of snapshot IDs (tags) that a
+    /// message carries.
     public static let maxConcurrent = 8
     /// The maximum encoded size of an ID in bytes, for node IDs below 16,384.
     public static let maxEncodedBytes = 2 + 10
@@ -27,7 +28,8 @@ public struct GlobalSnapshotID: Hashable, Comparable, Sendable, CustomStringConv
         (a.origin, a.number) < (b.origin, b.number)
     }
 
-    /// Writes a message's snapshot tags: the snapshots that were recorded before it was sent.
+    /// Writes a message's snapshot tags: the IDs of the snapshots for which the sender had recorded its state
+    /// before sending the message.
     public static func write(_ snapshots: [GlobalSnapshotID], to writer: inout ByteWriter) {
         writer.byte(UInt8(snapshots.count))
         for snapshot in snapshots { snapshot.encode(into: &writer) }
@@ -54,9 +56,10 @@ public struct GlobalSnapshotID: Hashable, Comparable, Sendable, CustomStringConv
 
 /// The snapshot metadata of a message that is sent through the Raft log.
 public struct GlobalSnapshotStamp: Sendable, Equatable {
-    /// The sending node, and its process number at the time.
+    /// The sending node, and its process number (which increases with every restart) when it sent the
+    /// message.
     public var node: NodeID, process: UInt64
-    /// The snapshots for which that node had recorded its state.
+    /// The snapshots for which the sender had already recorded its state when it sent the message.
     public var snapshots: [GlobalSnapshotID]
 
     package init(node: NodeID, process: UInt64, snapshots: [GlobalSnapshotID]) {
@@ -96,7 +99,8 @@ public enum GlobalSnapshotGap: UInt8, Sendable, CaseIterable {
 public struct GlobalSnapshotOptions: Sendable, Equatable {
     /// The maximum number of bytes that one node reports for one snapshot.
     public var maxBytes = 8 << 20
-    /// The time after which a snapshot is abandoned. Request timeouts must be shorter.
+    /// The time after which a snapshot is abandoned. The timeout of a client's snapshot request must be
+    /// shorter than this.
     public var timeout = Instant.TimeAmount.seconds(65)
 
     /// Creates the default options.
@@ -134,16 +138,19 @@ public struct GlobalSnapshotResult: Equatable, Sendable {
 /// A message of the snapshot protocol.
 struct GlobalSnapshotMessage: Equatable {
     enum Content: Equatable {
-        /// Carries the sender's log position when it recorded its state.
+        /// The Chandy-Lamport marker. It carries the sender's Raft log position at the time when the sender
+        /// recorded its state.
         case marker(UInt64)
         case piece([UInt8])
-        /// Carries the sender's process number, and the process number that the sender knew for each peer
-        /// when it recorded its state.
+        /// Reports that the sender has recorded its state. It carries the process numbers (one per run of a
+        /// node) of the sender and of each peer that the sender knew, so that the initiator can detect
+        /// restarts.
         case recorded(process: UInt64, others: [NodeID: UInt64])
         case closed(NodeID)
         case declined(GlobalSnapshotGap)
         case restarted(NodeID)
-        /// Carries a newly discovered peer and its process number.
+        /// Reports the process number of a peer that the sender has heard from for the first time, so that
+        /// the initiator can detect a restart of that peer.
         case met(NodeID, UInt64)
         case ended
     }

@@ -5,19 +5,20 @@ public import Primitives
 
 /// One node's state for all global snapshots (Chandy and Lamport, "Distributed Snapshots", 1985).
 ///
-/// The owner sends the emitted messages in order over FIFO links (``DeliveryGuarantee/fifo``), and passes in
-/// those that arrive. Every other message carries the ``tags`` from when it was sent, and is passed to
-/// ``willDeliver(from:after:piece:at:into:)`` before delivery. This is needed because only FIFO messages wait
-/// for an earlier marker, and a message that overtakes the marker must not be delivered before the node has
-/// recorded its state (Lai and Yang, 1987). A marker arrives after all perfect and FIFO messages sent before
-/// it, so it closes the channel.
+/// The caller sends the emitted messages in order over FIFO links (``DeliveryGuarantee/fifo``), and passes in
+/// those that arrive. A marker arrives after all perfect and FIFO messages sent before it, so it ends the
+/// recording of its channel.
+///
+/// Non-FIFO messages can overtake a marker, and must not be delivered before the receiver has recorded its
+/// state (Lai and Yang, 1987). Every application message therefore carries its sender's ``tags``, and is
+/// passed to ``willDeliver(from:after:piece:at:into:)`` before delivery.
 ///
 /// Messages may also travel through the Raft log. They carry the same tags plus the sending process
-/// (``GlobalSnapshotStamp``), and are passed to ``willDeliver(_:at:into:)`` before delivery. The owner
-/// reports its log position with ``advanceLogPosition(_:into:)``. A marker carries its sender's position, and
-/// the channel closes once this node has reached it.
+/// (``GlobalSnapshotStamp``), and are passed to ``willDeliver(_:at:into:)`` before delivery. The caller
+/// reports its log position with ``advanceLogPosition(_:into:)``. A marker carries its sender's log position,
+/// and the channel's recording ends once this node has reached that position.
 public struct GlobalSnapshots: Sendable {
-    /// An action for the owner to perform.
+    /// An action for the caller of the state machine to perform.
     public enum Effect: Equatable, Sendable {
         /// Pass this node's state to ``GlobalSnapshots/record(_:_:at:into:)`` before doing anything else.
         case record(GlobalSnapshotID)
@@ -33,17 +34,19 @@ public struct GlobalSnapshots: Sendable {
         /// When the snapshot is abandoned.
         var expires: Instant
         var isRecorded = false
-        /// Whether this node has stopped reporting for the snapshot.
+        /// Whether this node has withdrawn from the snapshot, and sends no more reports to its initiator.
         var isDeclined = false
-        /// The peers whose marker has not arrived, or carries a log position that this node has not reached.
+        /// The peers whose incoming channel is still being recorded: their marker has not arrived, or it
+        /// names a Raft log position that this node has not reached.
         var open: Set<NodeID>
-        /// The log position in each peer's marker, for the markers whose position this node has not reached
-        /// yet.
+        /// For each peer whose marker arrived ahead of this node's Raft log: the log position that this node
+        /// must reach before it stops recording that peer's channel.
         var ahead: [NodeID: UInt64] = [:]
         /// The peers that restarted during the snapshot. Messages that they sent after the restart are not
         /// part of the snapshot.
         var ended: Set<NodeID> = []
-        /// The number of bytes that may still be reported.
+        /// The number of bytes that this node may still report to the snapshot's initiator before it reaches
+        /// the size limit.
         var remainingBytes: Int
     }
 
@@ -61,10 +64,10 @@ public struct GlobalSnapshots: Sendable {
     /// The latest known snapshot number of each initiator.
     private var latest: [NodeID: UInt64] = [:]
     private var lastNumber: UInt64
-    /// The peers' process numbers, as reported by the links.
+    /// Each peer's process number, which increases with every restart, as learned from the link to that peer.
     private var processes: [NodeID: UInt64] = [:]
-    /// The process numbers of restarted peers that this node has so far seen only in the Raft log. The links
-    /// may still deliver messages that those peers sent before restarting.
+    /// The new process numbers of peers whose restart is known from the Raft log but not yet from their link.
+    /// The link may still deliver messages that such a peer sent before restarting.
     private var logProcesses: [NodeID: UInt64] = [:]
     /// This node's log position.
     private var position: UInt64 = 0
@@ -72,8 +75,8 @@ public struct GlobalSnapshots: Sendable {
 
     /// Creates the initial state.
     ///
-    /// - Parameter process: Must increase with every restart by more than the number of snapshots that the
-    ///   previous process initiated. The start time in microseconds is sufficient.
+    /// - Parameter process: Identifies this run of the node. Snapshot numbers count up from it, so it must
+    ///   exceed all snapshot numbers of earlier runs. The start time in microseconds is sufficient.
     public init(
         localID: NodeID, process: UInt64, peers: [NodeID],
         options: GlobalSnapshotOptions = GlobalSnapshotOptions()
@@ -91,7 +94,8 @@ public struct GlobalSnapshots: Sendable {
     /// Whether no snapshot is in progress on this node.
     public var isIdle: Bool { snapshots.isEmpty }
 
-    /// The tags for a message sent now: the snapshots for which this node has recorded its state.
+    /// The snapshot IDs to attach to a message sent now: the snapshots in progress for which this node has
+    /// recorded its state.
     public var tags: [GlobalSnapshotID] {
         snapshots.isEmpty ? [] : snapshots.values.filter(\.isRecorded).map(\.id).sorted()
     }
@@ -175,7 +179,7 @@ public struct GlobalSnapshots: Sendable {
         }
     }
 
-    /// Must be called before a message from the log is delivered.
+    /// Must be called before an application message that came through the Raft log is delivered.
     public mutating func willDeliver(
         _ stamp: GlobalSnapshotStamp, at now: Instant, into effects: inout [Effect]
     ) {
@@ -183,7 +187,7 @@ public struct GlobalSnapshots: Sendable {
         for id in stamp.snapshots { _ = join(id, at: now, into: &effects) }
     }
 
-    /// Must be called when this node learns of a message in the log.
+    /// Must be called when this node first sees an application message in the Raft log.
     ///
     /// - Parameter piece: The bytes to report if the message was in flight during a snapshot.
     public mutating func learn(_ stamp: GlobalSnapshotStamp, piece: [UInt8], into effects: inout [Effect]) {
@@ -196,8 +200,8 @@ public struct GlobalSnapshots: Sendable {
         }
     }
 
-    /// Records the process number of a logged message's sender. The log may reveal a restart before the links
-    /// do, but the log also contains messages from earlier processes.
+    /// Checks whether a message in the Raft log shows that its sender has restarted. The log may reveal a
+    /// restart before the link does. Messages from the sender's earlier runs are ignored.
     private mutating func observeProcess(senderOf stamp: GlobalSnapshotStamp, into effects: inout [Effect]) {
         let node = stamp.node
         let last = max(processes[node] ?? 0, logProcesses[node] ?? 0)
@@ -256,13 +260,13 @@ public struct GlobalSnapshots: Sendable {
         }
         guard last != process else { return }
         handleRestart(of: peer, before: process, into: &effects)
-        // This node may have only part of the report that the peer sent before restarting, and the restarted
-        // peer may send a second report.
+        // If this node initiated a snapshot, exclude the restarted peer from it. The peer's report from
+        // before the restart may be incomplete, and its new process may send a second one.
         if let snapshot = snapshots[localID] { report(.restarted(peer), of: snapshot.id, into: &effects) }
     }
 
-    /// Reports to the initiator the first process number that this node learns for a peer. The peer may have
-    /// recorded its state before a restart that this node never saw.
+    /// Reports a peer's process number to the snapshot's initiator when this node first learns it. The
+    /// initiator can then detect that the peer restarted after recording its state.
     private mutating func reportFirstProcess(_ process: UInt64, of peer: NodeID, into effects: inout [Effect])
     {
         for snapshot in snapshots.values.sorted(by: { $0.id < $1.id }) where snapshot.isRecorded {
@@ -270,11 +274,11 @@ public struct GlobalSnapshots: Sendable {
         }
     }
 
-    /// Handles a peer's restart. Any snapshot that the peer initiated before restarting ends, and the
-    /// messages that it had in flight can't be determined.
+    /// Handles a peer's restart. Ends any snapshot that the peer initiated before restarting. In other
+    /// snapshots, the peer's in-flight messages can no longer be determined.
     private mutating func handleRestart(of peer: NodeID, before next: UInt64, into effects: inout [Effect]) {
-        // Keep a snapshot that the peer initiated after restarting. Such a snapshot has a number greater than
-        // the peer's new process number.
+        // Drop the peer's snapshot only if it began before the restart. A snapshot begun afterwards has a
+        // number greater than `next`, the peer's new process number.
         if let snapshot = snapshots[peer], snapshot.id.number <= next { snapshots[peer] = nil }
         for snapshot in snapshots.values.sorted(by: { $0.id < $1.id }) where snapshot.id.origin != peer {
             snapshots[snapshot.id.origin]?.ended.insert(peer)
@@ -324,7 +328,8 @@ public struct GlobalSnapshots: Sendable {
         if snapshots[id.origin]?.isRecorded == true { report(.closed(peer), of: id, into: &effects) }
     }
 
-    /// Sends a report to the initiator, or declines the snapshot if that would exceed the size limit.
+    /// Sends a report to the snapshot's initiator. If the report would exceed the size limit, this node
+    /// withdraws from the snapshot instead.
     private mutating func report(
         _ content: GlobalSnapshotMessage.Content, of id: GlobalSnapshotID, into effects: inout [Effect]
     ) {
@@ -384,7 +389,8 @@ struct GlobalSnapshotCollector: Sendable {
 
     mutating func add(_ content: GlobalSnapshotMessage.Content, from node: NodeID) {
         guard nodes.contains(node), gaps[node] == nil else { return }
-        // A node that was assumed absent has responded, so wait for it.
+        // Any node that reports is awaited from now on, even if it was assumed to be absent when the snapshot
+        // began.
         awaited.insert(node)
         switch content {
         case .piece(let bytes): pieces[node, default: []].append(bytes)
@@ -399,9 +405,9 @@ struct GlobalSnapshotCollector: Sendable {
         }
     }
 
-    /// Records that a node's state is complete. If two nodes report different process numbers for the same
-    /// node, that node restarted during the snapshot. It is then excluded, because its messages may make the
-    /// snapshot inconsistent.
+    /// Records that a node has reported all of its state. If two reports give different process numbers for
+    /// the same node, that node restarted during the snapshot and is excluded, because its messages may make
+    /// the snapshot inconsistent.
     private mutating func markRecorded(_ process: UInt64, _ others: [NodeID: UInt64], of node: NodeID) {
         guard recorded[node] == nil else { return exclude(node, .restarted) }
         recorded[node] = (process, others)
@@ -418,8 +424,8 @@ struct GlobalSnapshotCollector: Sendable {
         recorded[node] = nil
     }
 
-    /// Whether every awaited node has reported its state and closed its channels from the other awaited
-    /// nodes.
+    /// Whether every awaited node has reported its state and has finished recording its incoming channels
+    /// from the other awaited nodes.
     var isComplete: Bool {
         awaited.allSatisfy { node in
             recorded[node] != nil

@@ -3,8 +3,8 @@
 public import Primitives
 
 extension Link {
-    /// Handles the payload of a datagram from the peer. Payloads that are malformed or meant for another
-    /// process are counted and ignored.
+    /// Handles the payload of a datagram from the peer. Payloads that are malformed or addressed to another
+    /// run (incarnation) of this node are counted and ignored.
     public mutating func receive(
         _ payload: ArraySlice<UInt8>, at now: Instant, into effects: inout [Effect]
     ) {
@@ -85,7 +85,7 @@ extension Link {
         acknowledgeAt = .never
     }
 
-    /// Completes the messages that the header acknowledges.
+    /// Removes the in-flight messages that the header acknowledges, and reports them as acknowledged.
     private mutating func handleAcknowledgements(
         _ header: LinkHeader, at now: Instant, into effects: inout [Effect]
     ) {
@@ -115,11 +115,13 @@ extension Link {
         if let sample { rtt.record(sample) }
         congestion.acknowledge(bytes, limit: options.maxInFlightBytes)
         advanceBase()
-        // A later message was acknowledged but the oldest one was not, so it may be lost.
+        // A bit set in the selective-ack bitmap means that the peer received a later message while an earlier
+        // one is missing, so check for losses.
         if header.bitmap.contains(where: { $0 != 0 }) { detectLosses(at: now) }
     }
 
-    /// Handles a perfect or FIFO message, and drops duplicates.
+    /// Handles an incoming message that has the perfect (reliable) or FIFO delivery guarantee, and drops
+    /// duplicates.
     private mutating func handleReliable(_ frame: LinkFrame, into effects: inout [Effect]) {
         let (number, message) = (frame.number, frame.message)
         var isDuplicate = receiveWindow.has(number)

@@ -34,8 +34,8 @@ extension Link {
 
     private mutating func begin(_ payload: inout ByteWriter, target: UInt64, requestsAck: Bool = false) {
         payload = ByteWriter(capacity: Datagram.maxContentBytes)
-        // The receive state belongs to the peer's known process. Send an empty state to any other process of
-        // the peer.
+        // The receive window describes messages from the peer's known incarnation. If `target` is a different
+        // incarnation, send an empty window instead.
         let isKnown = target == peer
         LinkHeader.write(
             requestsAck: requestsAck, source: incarnation, target: target, floor: isKnown ? base : 1,

@@ -6,20 +6,20 @@ public import Primitives
 
 /// This node's end of the link to one peer, for both directions and all delivery guarantees.
 ///
-/// The owner sends the emitted datagrams and calls ``wake(at:into:)`` at ``deadline``. It calls
+/// The caller sends the emitted datagrams and calls ``wake(at:into:)`` at ``deadline``. It calls
 /// ``flush(at:into:)`` at the end of each event loop iteration that used the link, so that the iteration's
 /// messages share datagrams.
 public struct Link: Sendable {
     /// The maximum message size, in bytes.
     public static let maxMessageBytes = 1_024
 
-    /// A link with fewer than `thinStreamThreshold` messages in flight can't detect a loss from later
-    /// acknowledgements, and can't cause congestion. Its retransmission timeout therefore starts doubling
-    /// only after `linearAttempts` attempts, as with Linux's `tcp_thin_linear_timeouts`.
+    /// With fewer than `thinStreamThreshold` messages in flight, the retransmission timeout starts doubling
+    /// only after `linearAttempts` attempts (like Linux's `tcp_thin_linear_timeouts`). So few messages can't
+    /// cause congestion, and produce too few acks to reveal a loss early.
     static let thinStreamThreshold = 4, linearAttempts = 6
 
-    /// An action for the owner to perform, or the outcome of a message, identified by the number that `send`
-    /// returned.
+    /// An action for the caller to perform, or the outcome of a sent message. Outcomes identify the message
+    /// by the number that `send` returned.
     public enum Effect: Equatable, Sendable {
         /// Send a datagram with this content.
         case transmit([UInt8])
@@ -32,8 +32,8 @@ public struct Link: Sendable {
         /// The message expired. If it was sent, the peer may or may not have it; otherwise the peer will
         /// never receive it.
         case expired(UInt64, wasSent: Bool)
-        /// The peer restarted before acknowledging the message. Its previous process may have received it;
-        /// the new one never will.
+        /// The peer restarted before acknowledging the message. The message may have arrived before the
+        /// restart, but will never be delivered after it.
         case lost(UInt64)
         /// The peer has responded for the first time, or for the first time since it restarted.
         case connected(LinkCause, incarnation: UInt64)
@@ -89,8 +89,8 @@ public struct Link: Sendable {
     var latestAcknowledged = Instant(nanoseconds: .min)
     var lossCheckAt = Instant.never, expiryAt = Instant.never, stubbornAt = Instant.never
     var lostCount = 0
-    /// The next sequence number that the peer expects. While it is below ``base``, the peer is waiting for
-    /// expired messages.
+    /// The next sequence number that the peer expects. If it is below ``base``, the peer is still waiting for
+    /// messages that have expired and will not be resent.
     var peerNext: UInt64 = 1
     var floorAt = Instant.never
     var floorAttempts = 0
@@ -176,7 +176,8 @@ public struct Link: Sendable {
         return load.messages >= options.maxMessages || load.bytes + count > options.maxBytes ? .full : nil
     }
 
-    /// Stops resending a stubborn message. Returns false if no such message is active.
+    /// Stops resending a stubborn message (one that is repeated until it is stopped or expires). Returns
+    /// false if no such message is active.
     public mutating func stop(_ number: UInt64) -> Bool {
         guard let index = stubborn.firstIndex(where: { $0.message.number == number }) else { return false }
         heldBytes -= stubborn.remove(at: index).message.bytes.count

@@ -1,4 +1,4 @@
-// The binary encoding of a link's payload. The layout is described in this target's documentation.
+// The binary encoding of a link's payload. The layout is described in this module's documentation.
 
 internal import Primitives
 
@@ -16,7 +16,8 @@ struct LinkHeader: Equatable {
     /// The incarnation numbers of the sender (`source`) and the receiver (`target`). `target` is 0 if the
     /// sender does not know it.
     var source, target: UInt64
-    /// The sender will not send any sequence number below this one again.
+    /// The sender will never retransmit a message with a sequence number below this one, so the receiver can
+    /// stop waiting for such messages.
     var floor: UInt64
     /// The cumulative acknowledgement: the sender has received or skipped all sequence numbers below this
     /// one.

@@ -22,7 +22,7 @@ public enum DeliveryGuarantee: UInt8, Sendable, CaseIterable {
 public struct LinkMessage: Equatable, Sendable {
     /// The guarantee with which the message was sent.
     public var guarantee: DeliveryGuarantee
-    /// Identifies the handler. The values are defined by the link's users.
+    /// Selects the handler on the receiving node. The code that uses the link defines the values.
     public var kind: UInt8
     /// The content, as a slice of the received payload.
     public var bytes: ArraySlice<UInt8>
@@ -48,8 +48,8 @@ public struct LinkOptions: Sendable, Equatable {
     public var maxHeldBytes = 256 << 10
     /// The retransmission timeout before the first round trip has been measured.
     public var initialTimeout = Instant.TimeAmount.milliseconds(200)
-    /// The bounds of the retransmission timeout. RFC 6298 recommends at least one second, which would be a
-    /// hundred round trips within a data centre.
+    /// The bounds of the retransmission timeout. The minimum is far below the one second that RFC 6298
+    /// recommends, because round trips within a data centre are much shorter.
     public var minTimeout = Instant.TimeAmount.milliseconds(20), maxTimeout = Instant.TimeAmount.seconds(2)
     /// How long an acknowledgement waits for an outgoing message to piggyback on.
     public var acknowledgementDelay = Instant.TimeAmount.milliseconds(2)

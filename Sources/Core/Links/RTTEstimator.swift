@@ -32,14 +32,16 @@ struct RTTEstimator: Sendable {
         return min(Instant.TimeAmount(nanoseconds: doubled), options.maxTimeout)
     }
 
-    /// The amount of reordering that is tolerated before a message counts as lost (RFC 8985, section 6.2).
+    /// How long a message may lag behind a later, already acknowledged message before it counts as lost
+    /// rather than reordered (RFC 8985, section 6.2).
     var reorderingWindow: Instant.TimeAmount {
         max(Instant.TimeAmount(nanoseconds: (smoothed?.nanoseconds ?? 0) / 4), .milliseconds(1))
     }
 }
 
-/// The number of bytes allowed in flight. It grows with each acknowledgement and halves after a loss. This is
-/// a simplified RFC 5681, as RFC 8085, section 3.1 requires of UDP applications.
+/// The congestion window: the number of bytes allowed in flight. It grows with each acknowledgement and
+/// halves after a loss. This is a simplified form of TCP's congestion control (RFC 5681); RFC 8085, section
+/// 3.1 requires UDP applications to have one.
 struct CongestionWindow: Sendable {
     /// The window starts at ten datagrams (RFC 6928) and never drops below two.
     private static let initial = 10 * Datagram.maxContentBytes, minimum = 2 * Datagram.maxContentBytes
@@ -53,8 +55,8 @@ struct CongestionWindow: Sendable {
             limit, bytes + (bytes < threshold ? count : max(1, count * Datagram.maxContentBytes / bytes)))
     }
 
-    /// Handles the loss of a message sent at `sent`. Messages sent before the last reduction do not reduce
-    /// the window again.
+    /// Shrinks the congestion window because a message sent at `sent` was lost. The loss is ignored if the
+    /// message was sent before the window last shrank.
     mutating func recordLoss(sent: Instant, at now: Instant) {
         if let reducedAt, sent <= reducedAt { return }
         reducedAt = now

@@ -1,10 +1,11 @@
-// The receive state of a link for one process of the peer.
+// The receive state of a link. It starts afresh each time the peer restarts.
 
 internal import Primitives
 
 /// The sequence numbers received so far, and the FIFO messages that are waiting for their predecessors.
 struct ReceiveWindow: Sendable {
-    /// The number of sequence numbers that are tracked from the first missing one.
+    /// The size of the receive window: how many sequence numbers are tracked, starting at the first missing
+    /// one.
     static let window = 768
     private static let wordCount = window / 64
 
@@ -15,7 +16,7 @@ struct ReceiveWindow: Sendable {
     private var received = [UInt64](repeating: 0, count: wordCount)
     private var highest: UInt64 = 0
     private var held: [UInt64: LinkMessage] = [:]
-    /// ``held`` contains no sequence number below this one.
+    /// All buffered messages with a sequence number below this one have already been removed from ``held``.
     private var released: UInt64 = 1
     private(set) var heldBytes = 0
 
@@ -88,8 +89,8 @@ struct ReceiveWindow: Sendable {
     mutating func release() -> [LinkMessage] {
         defer { released = next }
         guard !held.isEmpty else { return [] }
-        // Scan either the range of sequence numbers or the buffered messages, whichever is smaller, because
-        // ``next`` may have jumped far ahead.
+        // ``next`` may have jumped far ahead. If so, scan the buffered messages rather than the whole range
+        // of skipped sequence numbers.
         let ready =
             next - released <= UInt64(Self.window)
             ? (released..<next).filter { held[$0] != nil } : held.keys.filter { $0 < next }.sorted()

@@ -7,8 +7,9 @@ struct SeenNumbers: Sendable {
     private(set) var floor: UInt64 = 0
     private var beyond: Set<UInt64> = []
 
-    /// Records a number, and returns false if it was already seen. If more than `limit` numbers lie beyond a
-    /// gap, the gap is treated as seen, so a message may be skipped but is never accepted twice.
+    /// Records a sequence number, and returns false if it was already seen. If more than `limit` numbers are
+    /// stored above a gap, the missing numbers in the gap count as seen. A late message may then be dropped,
+    /// but none is accepted twice.
     mutating func insert(_ number: UInt64, limit: Int) -> Bool {
         guard number > floor, beyond.insert(number).inserted else { return false }
         if beyond.count > limit, let minimum = beyond.min() { floor = minimum - 1 }
@@ -17,9 +18,9 @@ struct SeenNumbers: Sendable {
     }
 }
 
-/// The sequence numbers seen, by kind, origin and process.
+/// The sequence numbers seen, for each broadcast kind, sending node and run (process) of that node.
 struct SeenMessages: Sendable {
-    /// The number of processes remembered per node.
+    /// The number of runs of each node (one per restart) whose sequence numbers are remembered.
     static let maxProcesses = 4
 
     private struct Stream: Hashable {

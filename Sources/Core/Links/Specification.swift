@@ -4,7 +4,8 @@ public import Primitives
 
 /// The connection state of this node's end of a link.
 public enum LinkState: String, SpecifiedState {
-    /// The peer has not responded to this process yet, so perfect and FIFO messages wait.
+    /// The peer has not responded since this node started. Messages with the perfect or FIFO guarantee stay
+    /// queued until it does.
     case unknown
     /// The peer has responded since this process started.
     case connected

@@ -1,9 +1,9 @@
-/// Detects duplicate message batches from a peer, by remembering the newest 1,024 batch numbers of each of
-/// the peer's recent processes.
+/// Detects duplicate batches of peer messages, by remembering the newest 1,024 batch numbers from each recent
+/// incarnation (process run) of a peer.
 ///
 /// An HTTP client may retry a request whose connection failed, and a forwarded write must not be proposed
-/// twice. Each incarnation of the peer has its own window, so that a late batch from an old process, or a
-/// hand-written one, does not affect the current process.
+/// twice. Each incarnation has its own window, so that a late batch from an old process, or a manually
+/// crafted batch, does not affect the current process.
 struct BatchWindow {
     /// The maximum number of processes remembered.
     private static let processLimit = 8
@@ -11,7 +11,8 @@ struct BatchWindow {
     /// The peer's known processes, ordered by last contact, most recent last.
     private var processes: [Process] = []
 
-    /// Records a batch. Returns false if it is a duplicate or older than the window.
+    /// Records the sequence number of a batch of peer messages. Returns false if the number is a duplicate or
+    /// older than the window.
     mutating func insert(_ batch: UInt64, of incarnation: UInt64) -> Bool {
         if processes.last?.incarnation != incarnation {
             if let index = processes.firstIndex(where: { $0.incarnation == incarnation }) {
@@ -24,7 +25,8 @@ struct BatchWindow {
         return processes[processes.count - 1].insert(batch)
     }
 
-    /// Returns how far `batch` is behind the newest batch of the most recent process.
+    /// Returns how far the sequence number `batch` is behind the newest number from the peer's most recently
+    /// seen process.
     func lateness(of batch: UInt64) -> UInt64 {
         processes.last.map { $0.newest - min($0.newest, batch) } ?? 0
     }

@@ -5,10 +5,10 @@ public import WAL
 
 /// The bootstrap protocol, run by a node that may not vote yet.
 ///
-/// The first member bootstraps the cluster after every other member has reported an empty directory in two
-/// consecutive rounds, which proves that all were empty at the same time. It records all their disk IDs. A
-/// node that finds its disk in that list has never voted or acknowledged anything, so it may vote. A node
-/// that finds a cluster without its disk has lost an earlier disk.
+/// The first member bootstraps the cluster once every other member has reported an empty data directory in
+/// two consecutive rounds, which proves that all were empty at the same time. It records the IDs of all their
+/// disks. A node whose disk ID is in that list has never voted or acknowledged anything, so it may vote. A
+/// node whose disk ID is missing from an existing cluster's list has lost an earlier disk.
 public struct Bootstrap: Sendable {
     /// A member's reply.
     public enum Reply: Sendable, Equatable {
@@ -38,8 +38,8 @@ public struct Bootstrap: Sendable {
     private let localID: NodeID
     private var peers: [Peer]
     private var poll: PeerPoll
-    /// The number of the last query of the first round, which ends when all peers have reported empty
-    /// directories.
+    /// The number of the last query in the first polling round. That round ends when all peers have reported
+    /// empty data directories.
     private var firstRound: UInt64?
 
     /// Starts the protocol for a node that may not vote yet.
@@ -57,8 +57,8 @@ public struct Bootstrap: Sendable {
         return bootstrap
     }
 
-    /// Adds a peer that was not an initial member to those queried, because the initial members may all have
-    /// left.
+    /// Starts querying a peer that was not an initial member. This is needed because the initial members may
+    /// all have left the cluster.
     mutating func add(_ peer: NodeID) {
         guard !peers.contains(where: { $0.id == peer }) else { return }
         peers.append(Peer(id: peer))
@@ -77,8 +77,8 @@ public struct Bootstrap: Sendable {
         isReplaced ? [] : poll.dueQueries(at: now)
     }
 
-    /// Handles a member's reply or its absence. If this node may now vote, returns the voter state that must
-    /// be written first.
+    /// Handles a member's reply to a bootstrap query, or the lack of one. If this node may now vote, returns
+    /// the voter state that must be written to disk first.
     ///
     /// - Parameter isEmpty: whether this node's log is empty. If it has entries, a cluster exists.
     public mutating func handle(

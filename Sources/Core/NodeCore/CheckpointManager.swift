@@ -1,5 +1,5 @@
-// Checkpoint I/O, without the thread that runs it: writing frozen keyspaces at a limited rate, serving
-// checkpoints to peers, and receiving them from the leader. All work is done in small chunks.
+// Checkpoint I/O, independent of the thread that runs it: writes immutable copies of the state at a limited
+// rate, serves checkpoints to peers, and receives them from the leader. All work is done in small chunks.
 public import Consensus
 public import Primitives
 public import Store
@@ -65,14 +65,14 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
     /// A snapshot being received.
     private struct Receiving: ~Copyable {
         var file: WAL.CheckpointWriter<D>
-        /// The data loaded so far; nil if there is not enough memory.
+        /// Loads the snapshot into memory as its parts arrive; nil if there is not enough memory.
         var reader: Store.CheckpointReader?
         var reference: SnapshotReference
         var offset: UInt64
     }
 
-    /// Creates a manager for a checkpoint directory. `storeLimits` must match the group's. `hasMemory`
-    /// returns whether more of a snapshot may be loaded.
+    /// Creates a manager for a checkpoint directory. `storeLimits` must match the limits of the Raft group's
+    /// store. `hasMemory` returns whether there is memory to load more of a snapshot.
     public init(
         store: CheckpointStore<D>, cluster: ClusterID, storeLimits: Store.Limits = Store.Limits(),
         hasMemory: @escaping @Sendable () -> Bool = { true }
@@ -160,8 +160,9 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
         served.replaced()
     }
 
-    /// Returns the index below which the log may be compacted: the end of the oldest checkpoint, in case the
-    /// newer ones are corrupt. With only one checkpoint, the whole log is kept.
+    /// Returns the index below which the log may be compacted. This is the position of the oldest checkpoint,
+    /// so that recovery can fall back to it if newer ones are corrupt. With only one checkpoint, the whole
+    /// log is kept.
     private func compactBelow() throws(DiskError) -> LogIndex {
         let checkpoints = try store.list()
         var oldest = checkpoints.last
@@ -176,7 +177,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
 
     // MARK: Serving and receiving
 
-    /// Reads a part for a peer. Returns false if it is unavailable.
+    /// Reads a part of a checkpoint for a peer. Returns false if the part is unavailable.
     private mutating func serve(
         _ request: PeerRequestID, _ position: LogPosition, _ offset: UInt64, _ count: UInt64,
         into reports: inout [CheckpointReport]
@@ -264,7 +265,7 @@ public struct CheckpointManager<D: Disk>: ~Copyable {
         if let reason { reports.append(.snapshotFailed(reference, reason)) }
     }
 
-    /// Aborts the checkpoint being written and releases its frozen state.
+    /// Aborts the checkpoint being written and releases its immutable copy of the state.
     private mutating func abortWriting(_ reason: String, into reports: inout [CheckpointReport]) {
         guard var current = writing.take() else { return }
         deadline = .never

@@ -4,25 +4,25 @@ import Replication
 import Store
 public import Wire
 
-/// Records the peers whose log belongs to another history, that is, began with a different bootstrap or
-/// restore. Raft compares only indexes and terms, so it would merge two such logs without noticing.
+/// Tracks peers whose log began with a different cluster bootstrap or restore than this node's log. Raft
+/// compares only indexes and terms, so it would merge two such logs without noticing.
 struct HistoryGuard: Sendable {
-    /// How long the node still counts as having a leader after the last contact.
+    /// How long after the last contact with its leader the node still counts as having a leader.
     static let leaderTimeout = Instant.TimeAmount.seconds(3)
 
-    /// The members that were last seen with another history.
+    /// The members last seen with data from a different cluster bootstrap or restore.
     fileprivate(set) var foreignPeers: [NodeID] = []
     /// A leader whose log began with a different bootstrap or restore, seen while this node has no leader. It
     /// need not be a member of this node's cluster.
     fileprivate var foreignLeader: NodeID?
-    /// A node of a different cluster history that lists this node as a member, while this node is the only
-    /// voter of its own cluster.
+    /// A node from a different bootstrap or restore that lists this node as a member, while this node is the
+    /// only voter of its own cluster.
     ///
-    /// A sole voter is its own quorum, so no majority can outvote it. Being listed by such a node takes it
-    /// out of service instead.
+    /// A sole voter has no peers whose majority could reveal that its data is wrong, so one such node is
+    /// enough to take it out of service.
     fileprivate(set) var claimant: NodeID?
-    /// The history ID of a leader that conflicts with the unapplied history ID in this node's log. It is
-    /// remembered because most of that leader's messages don't reveal the conflict.
+    /// A leader's history ID (the cluster's random identity) that conflicts with the unapplied ID in this
+    /// node's log. It is remembered because most of that leader's messages don't reveal the conflict.
     fileprivate var contradicted: HistoryID?
 
     /// The peers that list this node's disk among their cluster's bootstrap members.
@@ -42,9 +42,9 @@ extension Node {
         }
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         let (voters, foreign) = (replica.raft.configuration.voters, historyGuard.foreignPeers)
-        // If this node has a leader, messages with another history come from another cluster that has reused
-        // an address. Use the time of the last leader contact, because a node that can't campaign never
-        // clears its leader.
+        // While this node has a leader, messages with a different history ID (cluster identity) must come
+        // from another cluster that reused an address. Test for recent contact, because a node that can't
+        // campaign never forgets a dead leader.
         let hasLeader =
             replica.raft.role == .leader
             || replica.raft.lastLeaderContact.map { now - $0 < HistoryGuard.leaderTimeout } == true
@@ -70,64 +70,67 @@ extension Node {
             && rejects(envelope.history, of: envelope.from, isLeader: envelope.isFromLeader)
     }
 
-    /// Returns whether the peer's stamp shows data from a different bootstrap or restore, and if so records
-    /// the peer.
+    /// Returns whether `stamp` shows that the peer's data comes from a different bootstrap or restore, and if
+    /// so records the peer.
     public mutating func rejects(_ stamp: HistoryStamp, of peer: NodeID, isLeader: Bool = false) -> Bool {
         let isClaim = linkIndex(peer) == nil && replica.raft.configuration.voters == [localID]
         guard isForeign(stamp, isClaim: isClaim) else { return false }
         if isPlanted(.acceptsForeignHistory) { return false }
-        // An operator restores deliberately, so nodes left from the old cluster take a restored node out of
-        // service only if they still have a leader.
+        // A restore from backup is deliberate. So a node left over from the old cluster takes a restored node
+        // out of service only if that old node is a leader.
         if isClaim, isLeader || replica.keyspace.history.origin == nil { historyGuard.claimant = peer }
         if isLeader { historyGuard.foreignLeader = peer }
         recordForeignHistory(of: peer)
         return true
     }
 
-    /// Records that a peer has rejected this node's history.
+    /// Records that a peer rejected this node because their data comes from different bootstraps or restores.
     public mutating func recordForeignHistory(of peer: NodeID) {
         guard linkIndex(peer) != nil, !historyGuard.foreignPeers.contains(peer) else { return }
         historyGuard.foreignPeers.append(peer)
     }
 
-    /// Records that a peer has accepted this node's history, or is no longer a member.
+    /// Clears the record that a peer's data comes from a different bootstrap or restore. Called when the peer
+    /// accepts this node or leaves the cluster.
     mutating func clearForeignHistory(of peer: NodeID) {
         guard !historyGuard.isEmpty else { return }
         historyGuard.foreignPeers.removeAll { $0 == peer }
         if historyGuard.foreignLeader == peer { historyGuard.foreignLeader = nil }
     }
 
-    /// Whether a message batch may be passed to Raft. A batch is also dropped if the sender's log may come
-    /// from a different bootstrap or restore, even without proof. Raft tolerates the loss.
+    /// Whether a peer's messages may be passed to Raft. They are dropped if the sender's log comes, or might
+    /// come, from a different bootstrap or restore. Raft tolerates lost messages.
     mutating func acceptsHistory(of envelope: Envelope) -> Bool {
         let stamp = replica.keyspace.history
         if stamp.id != nil && envelope.history == stamp { return true }
         if isPlanted(.acceptsForeignHistory) { return true }
         if rejectsHistory(of: envelope) { return false }
         guard envelope.isFromLeader || envelope.isFromCandidate else { return true }
-        // Every later leader of this cluster has the log entry that assigned the history ID, so the sender
-        // must have the same ID.
+        // This node has applied the entry that assigned the history ID (the cluster's random identity). Every
+        // future leader has that entry, so require the same ID in the sender's log.
         if let id = stamp.id { return envelope.unappliedHistoryID == id }
         guard stamp.isPendingRestore else {
-            // Members that have bootstrapped again have none of the old cluster's log, so their votes could
-            // elect a surviving old member that lacks committed entries. But a node with any log entry must
-            // vote: it may be an old member that crashed before it applied anything.
+            // A node with an empty log ignores candidates of a cluster that its disk did not bootstrap: its
+            // vote could elect a leftover member that lacks committed entries. A node with any log entry must
+            // vote, because it may be a real member that crashed before applying anything.
             return envelope.isFromLeader || envelope.history.id == nil || replica.raft.lastIndex > .zero
                 || historyGuard.bootstrapPeers.contains(envelope.from)
         }
         guard envelope.history.origin == stamp.origin else { return false }
         if envelope.isFromLeader || replica.raft.lastIndex > replica.keyspace.appliedIndex { return true }
-        // A candidate with a history ID may be left over from an earlier restore of the same backup, and as
-        // leader would reuse that restore's counter values. If its ID is unapplied and the number of voters
-        // is even, accept it anyway: the voters could otherwise split evenly and never elect a leader.
+        // A candidate that already has a history ID (cluster identity) may be left over from an earlier
+        // restore of the same backup, and as leader would reuse that restore's counter values. Accept it only
+        // if its ID is unapplied and the number of voters is even, because a tie could otherwise block every
+        // election.
         guard envelope.history.id == nil else { return false }
         if isPlanted(.ignoresUnappliedIdentity) { return true }
         return envelope.unappliedHistoryID == nil || replica.raft.configuration.voters.count.isMultiple(of: 2)
     }
 
-    /// Whether Raft would mistake this node's unapplied history ID entry for the entry of a leader with the
-    /// different ID `id`. This can happen because two restores of one backup use the same indexes and terms.
-    /// A stale entry from the leader's own history can't match.
+    /// Whether Raft would wrongly treat this node's log as matching a leader whose history ID (cluster
+    /// identity) is `id`, although the log holds a different, unapplied ID. This can happen because two
+    /// restores of one backup reuse the same indexes and terms. A stale entry from the leader's own cluster
+    /// never matches.
     private func contradictsLog(_ envelope: Envelope, of id: HistoryID) -> Bool {
         guard let logged = replica.firstUnappliedIdentity(), logged.id != id else { return false }
         if isPlanted(.acceptsForeignHistory) { return false }
@@ -154,7 +157,8 @@ extension Node {
 
     private func isForeign(_ peer: HistoryStamp, isClaim: Bool) -> Bool {
         let (stamp, applied) = (replica.keyspace.history, replica.keyspace.appliedIndex)
-        // A peer with an empty stamp sees this node's stamp and decides for itself.
+        // The peer does not know its cluster identity yet. Accept it: the peer receives this node's identity
+        // and runs this check itself.
         if peer == HistoryStamp() { return false }
         if peer.origin != stamp.origin { return applied > .zero || stamp.origin != nil }
         guard let id = peer.id else { return false }

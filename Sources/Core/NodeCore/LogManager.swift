@@ -1,14 +1,14 @@
-// Log I/O, without the thread that runs it. It uses group commit: all pending commands are written and synced
-// together, and those that arrive during a sync form the next group.
+// Write-ahead log I/O, independent of the thread that runs it. It uses group commit: all pending commands are
+// written and synced together, and those that arrive during a sync form the next group.
 public import Consensus
 public import Primitives
 public import WAL
 
 /// A command from a node to its ``LogManager``.
 public enum LogCommand: Sendable {
-    /// Make the write durable, then report it along with its messages.
+    /// Make this Raft state durable, then report completion along with the messages that waited for it.
     case persist(Persist)
-    /// Read entries back for a follower that lags.
+    /// Read entries from disk for a follower that lags.
     case read(Replicate)
     /// Read entries for a client that inspects the log.
     case inspect(token: UInt64, Range<LogIndex>)
@@ -30,7 +30,7 @@ public enum LogReport: Sendable {
     case compact(SnapshotReference, firstIndex: LogIndex)
     /// The log's size on disk, in bytes.
     case size(Int)
-    /// Whether the disk has no free space beyond the reserve.
+    /// Whether the disk is too full for a new log segment, so that only reserved space remains.
     case storage(isShortOfSpace: Bool)
 }
 
@@ -46,7 +46,7 @@ public struct LogManager<D: Disk>: ~Copyable {
     private var log: WriteAheadLog<D>
     /// The commands of the group commit in progress.
     private var batch: [LogCommand] = []
-    /// The number of commands in `batch` that were appended.
+    /// The number of commands in `batch` that were already appended to the log.
     private var appended = 0
     /// Commands that arrived while the disk was full.
     private var backlog: [LogCommand] = []
@@ -56,16 +56,16 @@ public struct LogManager<D: Disk>: ~Copyable {
     private var isWritten = false
     private var isShortOfSpace = false
     private var isSpareReady = false
-    /// When to resume preparing a spare segment.
+    /// When to resume preallocating the spare file for the next log segment.
     private var spareAt = Instant.zero
-    /// Bytes appended since a slice of a spare segment was last written.
+    /// The bytes appended to the log since the last preallocation step for the spare segment file.
     private var bytesSinceSlice = 0
     private var bytesOnDisk = 0
 
     /// Creates a manager for an open log.
     public init(log: consuming WriteAheadLog<D>) { self.log = log }
 
-    /// When work is next due without a new command.
+    /// When a retry or background work is next due, even if no new command arrives.
     public var deadline: Instant {
         if let retryAt { return retryAt }
         if isWritten || !backlog.isEmpty { return .zero }
@@ -130,8 +130,8 @@ public struct LogManager<D: Disk>: ~Copyable {
         for entry in persist.entries { bytesSinceSlice += entry.payload.count }
     }
 
-    /// Executes the work that follows the writes: reads, compactions and, if due, a slice of a spare segment.
-    /// Returns false after `stop`.
+    /// Executes the work that follows the writes: reads, compactions and, if due, one step of preallocating
+    /// the next segment file. Returns false after `stop`.
     public mutating func finish(
         at now: Instant, into reports: inout [LogReport]
     ) throws(WALError) -> Bool {
@@ -144,8 +144,9 @@ public struct LogManager<D: Disk>: ~Copyable {
         let shouldContinue = try executeOtherCommands(into: &reports)
         batch.removeAll(keepingCapacity: true)
         reportSize(into: &reports)
-        // A spare segment must be prepared even under continuous writes, or filling the current one would
-        // cause a long stall. Prepare it twice as fast as the log grows, so that it is ready in time.
+        // Preallocate the next segment file even under continuous writes, or the log would stall when the
+        // current segment fills. Preallocate twice as fast as the log grows, so that the file is ready in
+        // time.
         if !isSpareReady, !isShortOfSpace, bytesSinceSlice >= 128 << 10 {
             bytesSinceSlice = 0
             try prepareSpare(at: now, into: &reports)
@@ -175,8 +176,8 @@ public struct LogManager<D: Disk>: ~Copyable {
         return shouldContinue
     }
 
-    /// Reports the log's size on disk if it has changed. The size changes only by whole segments, when a
-    /// spare is used or a segment is freed.
+    /// Reports the log's size on disk if it has changed. The size changes only when a whole segment is added
+    /// or freed.
     private mutating func reportSize(into reports: inout [LogReport]) {
         guard log.bytesOnDisk != bytesOnDisk else { return }
         bytesOnDisk = log.bytesOnDisk
@@ -211,15 +212,16 @@ public struct LogManager<D: Disk>: ~Copyable {
         let isUnfinished = try log.prepareSpare()
         reportSpace(into: &reports)
         isSpareReady = !isUnfinished && !isShortOfSpace
-        // Keep writing slices while there is free space; otherwise poll occasionally.
+        // Continue soon if the spare segment file is partly preallocated. Otherwise check again only
+        // occasionally.
         spareAt = now + (isUnfinished ? .milliseconds(2) : .milliseconds(500))
     }
 
     private mutating func reportSpace(into reports: inout [LogReport]) {
         guard log.isShortOfSpace != isShortOfSpace else { return }
         isShortOfSpace = log.isShortOfSpace
-        // Free space is detected only while preparing a spare segment, so keep preparing even if a spare
-        // exists.
+        // The log notices that space is free again only when it preallocates a spare segment, so keep trying
+        // even if a spare exists.
         if isShortOfSpace { isSpareReady = false }
         reports.append(.storage(isShortOfSpace: isShortOfSpace))
     }

@@ -34,12 +34,13 @@ extension MembershipStep {
     ) -> MembershipStep {
         let staying = list.active
         let voters = staying.filter { $0.role == .voter }.map(\.id)
-        // A peer that abstains after losing its disk can't help commit anything, so no quorum may depend on
-        // it.
+        // Find the peers that are reachable and caught up. Exclude a peer that abstains after losing its
+        // disk, because it can't help commit anything.
         let ready = peers.filter { peer in
             isReachable(peer) && peer.confirmsRounds && peer.state == .replicate && peer.match + lag >= commit
         }.map(\.id)
-        // A leader that is being removed lets another node take the step that would end its leadership.
+        // If the next configuration would end this node's leadership, transfer leadership first and let the
+        // new leader propose it.
         let transferee = voters.first { configuration.voters.contains($0) && ready.contains($0) }
         func proposeOrTransfer(_ next: Configuration) -> MembershipStep {
             voters.contains(localID)
@@ -50,11 +51,13 @@ extension MembershipStep {
         if configuration.isJoint { return proposeOrTransfer(settled) }
         if configuration != settled { return .propose(settled) }
         if configuration.voters == voters { return .done }
-        // Change all voters at once, so that their number never drops below both the old and the new count.
+        // Change all voters in one joint consensus step, so that the cluster never has fewer voters than both
+        // the old and the new configuration.
         var missing = voters.filter { !configuration.isVoter($0) && !ready.contains($0) }
         if isPlanted(.votesBeforeItHolds) { missing = [] }
         guard missing.isEmpty else { return .wait(for: missing) }
-        // Starting a change that can't be completed would make the cluster unavailable.
+        // Start joint consensus only if majorities of both the old and the new voters are ready. Otherwise
+        // the cluster would become unavailable.
         let both = Quorum(voters: voters, outgoing: configuration.voters)
         func isReady(_ node: NodeID) -> Bool { node == localID || ready.contains(node) }
         var canComplete = both.isReached(by: isReady)
@@ -75,7 +78,7 @@ struct MembershipChange: Sendable {
     /// The delay before a leadership transfer is retried, because writes are blocked during a transfer.
     static let transferRetryDelay = Instant.TimeAmount.seconds(5)
 
-    /// When the leader checks next.
+    /// When the leader next checks whether the membership change can proceed.
     var nextCheck = Instant.never
     /// The member list version, configuration index and term at which the membership change was last found to
     /// be complete.
@@ -93,7 +96,8 @@ struct MembershipChange: Sendable {
         settled == (version, configuration, term)
     }
 
-    /// Records the values and returns whether they changed.
+    /// Records the member list version and configuration that the peer links reflect. Returns whether any
+    /// argument differs from the last call.
     mutating func follow(_ version: UInt64, _ configuration: LogIndex, isApplied: Bool) -> Bool {
         defer { followed = (version, configuration, isApplied) }
         return followed != (version, configuration, isApplied)
@@ -137,7 +141,8 @@ extension Node {
             membershipChange.nextCheck = now + MembershipChange.transferRetryDelay
             step(.transferLeadership(to: transferee), now, wall)
         case .wait:
-            // Only the responses to a read round reveal which peers are not abstaining.
+            // Start a ReadIndex heartbeat round if there has been none in this term. Only its responses show
+            // which peers can count towards a quorum.
             guard replica.raft.readRounds == 0 else { return }
             step(
                 .read(token: MembershipChange.token, deadline: now + MembershipChange.transferRetryDelay),
@@ -182,8 +187,8 @@ extension Node {
         persistFor.insert(0, at: index)
     }
 
-    /// Updates the links to match the member list. A joining node is linked before it is in the
-    /// configuration, and a departing one until its removal is committed.
+    /// Updates the peer links to match the member list. A joining node gets a link before it is in the Raft
+    /// configuration, and a departing node keeps its link until its removal is committed.
     mutating func updateLinks() {
         let index = replica.raft.configurationIndex
         let isApplied = index <= replica.keyspace.appliedIndex

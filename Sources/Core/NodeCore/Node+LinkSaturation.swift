@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 import Replication
 
-// Detects whether a leader's network link is saturated. Disk latency does not affect this, because a peer
-// responds as soon as a request arrives.
+// Detects from request latency whether a leader's network link is saturated. A slow disk can't cause a false
+// alarm, because a peer responds without waiting long for its disk.
 
 extension Node {
     /// The longest time that a request may be in flight on a healthy link.

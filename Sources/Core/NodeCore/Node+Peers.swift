@@ -5,8 +5,8 @@ import Store
 public import Wire
 
 extension Node {
-    /// Sends this loop iteration's messages to the peers: in responses to their requests if possible,
-    /// otherwise in new requests.
+    /// Sends the messages queued in this event loop iteration. They are piggybacked on responses to the
+    /// peers' HTTP requests if possible, and otherwise sent in new requests.
     mutating func exchange(at now: Instant) {
         for index in links.indices {
             while let (request, messages, batch) = links[index].nextResponse(durable: durable, at: now) {
@@ -31,16 +31,16 @@ extension Node {
         envelope.level = replica.keyspace.agreedLevel
         envelope.history = replica.keyspace.history
         if envelope.history.id == nil, let unapplied = replica.unappliedIdentity() {
-            // The history ID entry is proposed only after its format level is committed, so every member can
-            // read this field.
+            // Every member can decode `unappliedHistoryID`, because a history ID (cluster identity) is
+            // proposed only after the cluster has agreed on the format level that supports it.
             envelope.level = max(envelope.level, .historyIdentity)
             envelope.unappliedHistoryID = unapplied
         }
         return envelope
     }
 
-    /// Records that the caller deliberately dropped a batch or its response, so that the node stops waiting
-    /// for it. Does nothing for an unknown peer.
+    /// Records that the caller deliberately dropped a batch of peer messages or its response, so that the
+    /// node stops waiting for the response. Does nothing for an unknown peer.
     public mutating func dropBatch(_ batch: UInt64, to peer: NodeID, isPartitioned: Bool) {
         guard let index = linkIndex(peer) else { return }
         links[index].lost(batch, isPartitioned: isPartitioned)

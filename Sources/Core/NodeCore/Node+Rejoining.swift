@@ -11,29 +11,30 @@ struct Rejoining: Sendable {
     /// How long to wait for the proposed no-op entry before proposing another, because the proposal may be
     /// lost.
     static let retryInterval = Instant.TimeAmount.seconds(2)
-    /// How long a proposed no-op entry stays valid as proof of catching up. This is long, because a node that
-    /// always lags applies each entry late.
+    /// How long the rejoining node waits for a no-op that it proposed to be applied, which proves that it has
+    /// caught up. The timeout is long, because a node that always lags applies each entry late.
     static let proposalTimeout = Instant.TimeAmount.seconds(120)
 
-    /// When to propose the next no-op entry.
+    /// When to propose the next no-op entry, whose application proves that this node has caught up.
     var nextRequest = Instant.zero
     /// The number of no-op entries proposed.
     var count: UInt64 = 0
-    /// The index up to which the log must be durable before the node may vote: the applied index when its
-    /// no-op entry was applied.
+    /// The applied index at the time when this node applied the no-op that it proposed for rejoining. The
+    /// node may vote once its log is durable up to this index.
     var proof: LogIndex?
 }
 
 extension Node {
-    /// Proposes an entry that changes nothing. Once the node has applied it, the node has every entry that it
-    /// ever acknowledged: see `Consensus.docc/Consensus.md`.
+    /// Proposes a no-op to prove that this node has caught up after losing its disk. Once the node applies
+    /// the no-op, it again has every entry that it ever acknowledged: see `Consensus.docc/Consensus.md`.
     mutating func requestProof(_ now: Instant, _ wall: WallTime) {
         guard var state = rejoining, state.proof == nil, state.nextRequest <= now else { return }
         state.count += 1
         state.nextRequest = now + Rejoining.retryInterval
         rejoining = state
         let id = RequestID(high: UInt64(bitPattern: wall.milliseconds) << 16, low: incarnation &+ state.count)
-        // Compacting to revision zero is always rejected when it is applied.
+        // A compaction to revision zero serves as the no-op: the store always rejects it, so it changes
+        // nothing.
         var write = Write(
             token: Rejoining.token, requestID: id, operation: .compact(.zero),
             deadline: now + Rejoining.proposalTimeout)
@@ -41,13 +42,14 @@ extension Node {
         step(.write(write), now, wall)
     }
 
-    /// Handles the result of the node's own proposal. Returns false for any other effect.
+    /// Handles the result of the no-op that this node proposed in order to rejoin. Returns false for any
+    /// other effect.
     mutating func handleProof(_ effect: ReplicaEffect, at now: Instant) -> Bool {
         switch effect {
         case .applied(Rejoining.token, _, _): rejoining?.proof = replica.keyspace.appliedIndex
         case .rejected(Rejoining.token, let id, _):
-            // Installing a snapshot does not complete pending writes, so check whether the state already
-            // includes this request.
+            // The no-op may have arrived inside a snapshot, which does not report results for pending writes.
+            // Check whether the state already includes the request.
             if case .known = replica.keyspace.state(of: .id(id)) {
                 rejoining?.proof = replica.keyspace.appliedIndex
             } else {
@@ -65,13 +67,15 @@ extension Node {
 
     /// Records that a peer knows this entry to be committed.
     mutating func recordCommitted(_ committed: LogPosition, at now: Instant, wall: WallTime) {
-        // Ignore the report while a restore is pending. The peer may be left over from an earlier restore of
-        // the same backup, and its commit position would block every election.
+        // Ignore the report if this node was restored from a backup and has no history ID (cluster identity)
+        // yet. The peer may be left over from an earlier restore of the same backup, and its commit position
+        // would block every election.
         guard !replica.keyspace.history.isPendingRestore else { return }
         step(.committedElsewhere(committed), now, wall)
     }
 
-    /// Makes the node abstain, because `peer` has shown that it lost state.
+    /// Stops this node from voting, because `peer` has shown that this node lost votes or acknowledged
+    /// entries.
     public mutating func handleStateLost(reportedBy peer: NodeID, at now: Instant, wall: WallTime) {
         step(.stateLost(peer), now, wall)
     }
@@ -85,7 +89,7 @@ extension Node {
         return replica.raft.durableIndex >= proof && replica.raft.isHardStateDurable
     }
 
-    /// Lets the node vote. The data directory must already record this.
+    /// Lets the node vote. The caller must first record that permission in the data directory's voter state.
     public mutating func becomeEligible(at now: Instant, wall: WallTime) {
         guard !isRemoved else { return }
         rejoining = nil

@@ -2,7 +2,8 @@ public import Primitives
 import Replication
 
 extension Node {
-    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
+    /// Drops the in-memory state to make room for a snapshot. The caller must load the snapshot before
+    /// delivering any other event.
     public mutating func dropState() { replica.dropState() }
 
     /// Sets how many bytes of writes are admitted until the next call. `bytes` limits writes that add data,
@@ -12,7 +13,7 @@ extension Node {
         step(.memory(available: bytes), now, wall)
     }
 
-    /// Records whether so many disks are low on space that a leadership transfer would not help.
+    /// Records whether so many members are low on disk space that a leadership transfer would not help.
     public mutating func setDisksFull(_ areFull: Bool, at now: Instant, wall: WallTime) {
         step(.othersShortOfSpace(areFull), now, wall)
     }

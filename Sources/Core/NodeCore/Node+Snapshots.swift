@@ -16,11 +16,11 @@ struct SnapshotFetch: Sendable {
     var needsNextRequest = false
 }
 
-/// How long a node waits for a part of a snapshot before it restarts the fetch. The timeout doubles each time
-/// that no part arrived, so that a slow link eventually succeeds.
+/// How long a node waits for the next part of a snapshot before it restarts the fetch. The timeout doubles
+/// after each fetch that received nothing, so that a slow link eventually succeeds.
 struct FetchTimeout: Sendable {
     static let minimum = Instant.TimeAmount.seconds(5)
-    /// Equal to the transport's timeout.
+    /// The longest timeout. It equals the peer transport's request timeout.
     static let maximum = Instant.TimeAmount.seconds(30)
 
     private(set) var duration = minimum
@@ -44,7 +44,7 @@ extension Node {
         pending.append(.fetch(id: lastFetch, reference, from: source))
     }
 
-    /// Handles a received part.
+    /// Handles a received part of a snapshot.
     mutating func handlePart(_ id: UInt64, offset: UInt64, _ bytes: [UInt8], isLast: Bool, _ now: Instant) {
         guard let fetch = fetching, fetch.id == id else { return }
         // After the last part has arrived, only local disk work remains, so the fetch can't time out.
@@ -56,8 +56,8 @@ extension Node {
             .checkpoint(.receive(fetch.reference, offset: offset, bytes: bytes, isLast: isLast)))
     }
 
-    /// Returns the fetch whose next part should be requested now, if any. While the disk is behind, the fetch
-    /// and its timeout are paused.
+    /// Returns the ID of the snapshot fetch whose next part should be requested now, if any. While disk
+    /// writes lag behind the download, the fetch and its timeout are paused.
     public mutating func paceFetch(isDiskBehind: Bool, at now: Instant) -> UInt64? {
         guard let fetch = fetching, fetch.needsNextRequest else { return nil }
         fetching?.needsNextRequest = isDiskBehind
@@ -69,7 +69,8 @@ extension Node {
     /// will send the snapshot reference again.
     mutating func expireFetch(_ now: Instant, _ wall: WallTime) {
         guard let fetch = fetching, fetch.deadline <= now else { return }
-        // If parts had arrived, a message was lost. If none had, the fetch may need more time.
+        // Lengthen the timeout only if no part arrived, because the link may be slow. If parts did arrive,
+        // the likely cause is a lost message.
         if !fetch.hasBegun { fetchTimeout.grow() }
         fetching = nil
         pending.append(.cancelFetch(id: fetch.id))
@@ -77,7 +78,8 @@ extension Node {
     }
 
     private mutating func endFetch(of reference: SnapshotReference) {
-        // A newer fetch may have started, whose result Raft still needs.
+        // End the fetch only if it is for this snapshot. A newer fetch may have started, and Raft still needs
+        // its result.
         guard let fetch = fetching, fetch.reference == reference else { return }
         if !fetch.isComplete { pending.append(.cancelFetch(id: fetch.id)) }
         fetching = nil
@@ -96,8 +98,8 @@ extension Node {
         case .snapshotFailed(let reference, _):
             endFetch(of: reference)
             step(.snapshotFailed(reference), now, wall)
-        case .snapshotStored: break  // The caller loads it.
-        case .part: break  // The caller sends it to the requesting peer.
+        case .snapshotStored: break  // The code that drives this node loads the stored snapshot.
+        case .part: break  // The code that drives this node sends the checkpoint part to the peer.
         }
     }
 }

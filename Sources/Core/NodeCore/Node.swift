@@ -22,23 +22,23 @@ public struct Node: Sendable {
     public internal(set) var replica: Replica
     /// The links to the peers, in ascending order of ID.
     public internal(set) var links: [PeerLink]
-    /// The sequence number of the last ``Persist`` that is durable.
+    /// The sequence number of the last disk write (``Persist``) that is durable.
     public private(set) var durable: UInt64 = 0
 
-    /// The last ``Persist`` requested, and since when the node has been waiting for the disk; `never` if it
-    /// is not waiting.
+    /// The sequence number of the last requested disk write, and when the node began waiting for the disk
+    /// (`never` if it is not waiting).
     private var persisting: (sequence: UInt64, since: Instant) = (0, .never)
     private var isStalled = false
     /// When a leader next checks whether its link is saturated.
     var nextLinkCheck = Instant.zero
 
-    /// The number of times that the set of peers has or may have changed.
+    /// A counter that is incremented whenever the set of peers may have changed.
     public internal(set) var memberChanges: UInt64 = 0
     /// The progress of the current membership change.
     var membershipChange = MembershipChange()
 
-    /// Whether another member has reported that this node was removed. From then on the node is inactive,
-    /// even if it becomes eligible to vote.
+    /// Whether another member has reported that this node was removed from the cluster. If so, the node stays
+    /// inactive and never regains its vote.
     public internal(set) var isRemoved = false
     /// Why the node serves no clients and does not lead; nil while it is in service.
     public internal(set) var outOfService: OutOfService?
@@ -58,8 +58,8 @@ public struct Node: Sendable {
     var pending: [NodeEffect] = []
     var fetching: SnapshotFetch?
     var fetchTimeout = FetchTimeout()
-    /// The ID of the last fetch. IDs are never reused, so that a late event is not attributed to another
-    /// fetch.
+    /// The ID of the last snapshot fetch. IDs are never reused, so that a late event is not attributed to
+    /// another fetch.
     var lastFetch: UInt64 = 0
 
     /// Creates a node from a restored replica.
@@ -136,13 +136,14 @@ public struct Node: Sendable {
         replica.endTurn(at: now, wall: wall, into: &replicaEffects)
         if replica.keyspace.memberList.version > 0 { updateLinks() }
         var index = 0
-        // Performing an effect may append more.
+        // Loop by index, because performing an effect may append more effects.
         while index < replicaEffects.count {
             perform(replicaEffects[index], now, wall)
             index += 1
         }
         replicaEffects.removeAll(keepingCapacity: true)
-        // Hold the responses to this loop iteration's peer requests until its disk write is durable.
+        // Delay the responses to the peer requests of this event loop iteration until the iteration's disk
+        // write is durable, so that they can carry the acknowledgements.
         for index in links.indices {
             links[index].scheduleHeld(after: persistFor[index])
             persistFor[index] = 0
@@ -228,7 +229,8 @@ public struct Node: Sendable {
         case .compact(let reference, let firstIndex):
             step(.checkpointWritten(reference, firstIndex: firstIndex), now, wall)
         case .storage(let isShort): step(.storage(isShortOfSpace: isShort), now, wall)
-        case .inspected, .size: break  // The caller reports these to clients and operators.
+        // The code that drives this node reports these results to clients and operators.
+        case .inspected, .size: break
         }
     }
 }

@@ -26,9 +26,10 @@ public enum NodeEvent: Sendable {
     case peerRequest(PeerRequestID, Envelope, wantsJSON: Bool)
     /// The connection of a peer's request has closed, so no response can be sent.
     case peerRequestClosed(PeerRequestID)
-    /// A peer responded to this node's batch, possibly with messages of its own.
+    /// A peer responded to this node's batch of messages, possibly with messages of its own.
     case peerResponded(NodeID, batch: UInt64, Envelope?)
-    /// A batch got no response. If `reached` is false, it definitely did not reach the peer.
+    /// A batch of messages got no response. If `reached` is false, the batch definitely did not reach the
+    /// peer.
     case peerFailed(NodeID, batch: UInt64, reached: Bool)
     /// A peer's connections to this node were closed: its process may be gone.
     case peerDisconnected(NodeID)
@@ -40,7 +41,7 @@ public enum NodeEvent: Sendable {
     case fetched(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
     /// A peer's snapshot could not be fetched.
     case fetchFailed(id: UInt64)
-    /// The state that was frozen for this round has been hashed; nil if that was aborted.
+    /// The hash of the state for this round of the consistency check; nil if hashing was aborted.
     case hashed(DigestRound, UInt64?)
 }
 
@@ -50,16 +51,16 @@ public enum NodeEffect: Sendable {
     case log(LogCommand)
     /// Pass this to the ``CheckpointManager``.
     case checkpoint(CheckpointCommand)
-    /// Send this batch to its recipient, and report the response or failure.
+    /// Send this batch of messages to its recipient, and report the response or failure.
     case post(Envelope)
     /// Respond to a peer's request. Without messages the response is empty.
     case respond(PeerRequestID, Envelope, wantsJSON: Bool)
-    /// Fetch a snapshot from that node in parts. `id` is never reused.
+    /// Fetch a snapshot, part by part, from the given node. `id` is never reused.
     case fetch(id: UInt64, SnapshotReference, from: NodeID)
-    /// Cancel the fetch.
+    /// Cancel the snapshot fetch with this ID.
     case cancelFetch(id: UInt64)
     /// A step in the comparison of the replicas' states.
     indirect case consistency(ConsistencyEffect)
-    /// An effect for clients and observability: any replica effect that does not concern disks or peers.
+    /// A replica effect that concerns clients or observability, rather than disks or peers.
     case client(ReplicaEffect)
 }

@@ -5,14 +5,14 @@ import Replication
 public enum OutOfService: Sendable, Equatable {
     /// The node's state differed from the majority's at this log index.
     case diverged(at: LogIndex)
-    /// Most voters, or their leader, have data from a different bootstrap or restore. This is the only
-    /// transient reason.
+    /// Most voters, or a leader, have data from a different bootstrap or restore than this node. Unlike the
+    /// other reasons, this one can clear without a restart.
     case foreignHistory
     /// The node is the only voter of its own cluster, but a cluster from a different bootstrap or restore
     /// lists it as a member.
     case claimedByOtherHistory
 
-    /// A stable name, which is also the code of the doctor's finding.
+    /// A stable name for the reason, also used as the finding code in `parley doctor`.
     public var code: String {
         switch self {
         case .diverged: "node_diverged"
@@ -20,7 +20,7 @@ public enum OutOfService: Sendable, Equatable {
         }
     }
 
-    /// What is wrong, as a clause about the node.
+    /// The reason in words, phrased for use inside a sentence about the node.
     public var reason: String {
         switch self {
         case .diverged(let index): "its state diverged from the majority's, as found at log index \(index)"
@@ -52,8 +52,8 @@ public enum OutOfService: Sendable, Equatable {
 }
 
 extension Node {
-    /// Takes the node out of service until the process exits. An existing reason is kept unless it is
-    /// `foreignHistory`.
+    /// Takes the node out of service until the process exits. If the node is already out of service, the
+    /// earlier reason is kept, unless it is the transient `foreignHistory`.
     public mutating func takeOutOfService(_ reason: OutOfService, at now: Instant, wall: WallTime) {
         guard outOfService == nil || outOfService == .foreignHistory else { return }
         outOfService = reason

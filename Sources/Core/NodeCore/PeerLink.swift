@@ -18,8 +18,8 @@ public struct PeerLink: Sendable {
 
     /// The limits of one link.
     struct Limits {
-        /// The maximum number of requests in flight. Further messages accumulate for the next request. A
-        /// leadership transfer may use one more.
+        /// The maximum number of requests in flight to the peer. Further messages accumulate for the next
+        /// request. A leadership transfer message may exceed the limit by one request.
         var inFlight = 3
         /// How long a response may be delayed so that it can carry more messages.
         var hold = Instant.TimeAmount.milliseconds(5)
@@ -27,18 +27,22 @@ public struct PeerLink: Sendable {
         var outbox = 8192
         /// The maximum bytes of messages per request on a fast link.
         var batchBytes = 4 << 20
-        /// The size above which a request counts as large.
+        /// The size in bytes above which a request counts as large. The entries of a large request are not
+        /// resent while it is in flight.
         var large = 128 << 10
-        /// The size above which a request counts as large when round trips take longer than ``slow``. It is
-        /// lower, because on a slow link each redundant request delays others.
+        /// Replaces the ``large`` threshold when round trips take longer than ``slow``. It is lower, because
+        /// on a slow link even a small needless resend delays other requests.
         var largeIfSlow = 16 << 10
         var slow = Instant.TimeAmount.milliseconds(100)
-        /// How long to suppress resending the entries of a request that exceeds only ``largeIfSlow``. The
-        /// time is limited because one of several connections on a low-bandwidth link may stall for seconds.
+        /// How long to suppress resending the entries of a request whose size is between ``largeIfSlow`` and
+        /// ``large``. The time is limited because one connection on a low-bandwidth link may stall for
+        /// seconds.
         var resendDelay = Instant.TimeAmount.milliseconds(700)
-        /// How long the peer may take to acknowledge large entries before they are resent.
+        /// How long the peer may take to acknowledge the entries of a delivered large request before they are
+        /// resent.
         var acknowledgement = Instant.TimeAmount.seconds(2)
-        /// The number of later batches that may overtake a leadership transfer message before it is ignored.
+        /// A leadership transfer message is ignored as stale if its sequence number is more than this far
+        /// behind the newest message batch from the peer.
         var maxTransferLateness: UInt64 = 8
     }
 
@@ -46,20 +50,21 @@ public struct PeerLink: Sendable {
     let limits = Limits()
     /// Messages that wait to be sent.
     public private(set) var outbox: [PeerMessage] = []
-    /// A leadership transfer message that bypasses the outbox.
+    /// A pending leadership transfer message (TimeoutNow). It is sent ahead of the messages queued in
+    /// `outbox`.
     private var transferMessage: PeerMessage?
     private(set) var held: [HeldRequest] = []
     private(set) var inFlight: [UInt64: InFlight] = [:]
     /// The number of large requests in flight.
     private var largeInFlight = 0
-    /// Large entries that were delivered, and until when resending is suppressed. The peer acknowledges them
-    /// only once they are durable.
+    /// The log entries of large requests that reached the peer, and the time until which they are not resent.
+    /// The peer needs that time to make them durable and acknowledge them.
     private var delivered: [(entries: EntryRange, until: Instant)] = []
     /// When the peer last rejected entries because it lacked earlier ones.
     private var rejectedAt: Instant?
     private var lastBatch: UInt64 = 0
     private var seen = BatchWindow()
-    /// The size limit of the next request: about one second of the link's bandwidth.
+    /// The size limit of the next request, in bytes: roughly what the link can carry in one second.
     private(set) var batchLimit: Int
 
     /// The number of messages sent to the peer.
@@ -70,19 +75,20 @@ public struct PeerLink: Sendable {
     public private(set) var dropped: UInt64 = 0
     /// The number of requests that got no response.
     public private(set) var failures: UInt64 = 0
-    /// The number of duplicate batches received.
+    /// The number of duplicate message batches received.
     public private(set) var duplicates: UInt64 = 0
     /// The smoothed round-trip time. It includes the peer's disk write if the response waits for it.
     public private(set) var roundTrip: Instant.TimeAmount?
-    /// The time of the last batch from the peer.
+    /// When the last batch of messages arrived from the peer.
     public private(set) var lastContact: Instant?
-    /// When the last request completed that took longer than ``Limits/slow``.
+    /// The completion time of the most recent request that took longer than ``Limits/slow``.
     private var lastSlow: Instant?
-    /// When the last large request completed that took over a second, and its bytes per second.
+    /// The completion time and throughput (bytes per second) of the most recent large request that took over
+    /// a second.
     private var lastBandwidthSample: (at: Instant, bytes: Int)?
 
-    /// Returns the estimated bytes per second if several large requests took over a second. The estimate
-    /// expires after a minute.
+    /// Returns the link's estimated bandwidth in bytes per second, or nil unless several large requests each
+    /// took over a second. The estimate expires after a minute.
     package func lowBandwidthEstimate(at now: Instant) -> Int? {
         guard batchLimit <= limits.batchBytes / 4, let lastBandwidthSample,
             now - lastBandwidthSample.at < .seconds(60)
@@ -94,7 +100,8 @@ public struct PeerLink: Sendable {
 
     struct InFlight {
         var since: Instant
-        /// The forwarded writes in the request, to be returned if it definitely did not arrive.
+        /// The IDs of the client writes that this request forwards. They are reported as undelivered if the
+        /// request definitely did not reach the peer.
         var requests: [RequestID]
         var isLarge: Bool
         var bytes: Int
@@ -113,12 +120,14 @@ public struct PeerLink: Sendable {
     public private(set) var isFailing = false
     /// The size above which the next request counts as large.
     private var large: Int { roundTrip ?? .zero > limits.slow ? limits.largeIfSlow : limits.large }
-    /// Whether the outbox can accept messages that are never retransmitted.
+    /// Whether the outbox has space for best-effort messages, which are never retransmitted. They are
+    /// accepted only while it is less than half full.
     public var canQueueBestEffort: Bool { outbox.count < limits.outbox / 2 }
 
     /// Queues a message. Returns the forwarded writes that were dropped because the outbox overflowed.
     mutating func enqueue(_ message: PeerMessage, at now: Instant) -> [RequestID] {
-        // A slow request is not lost, and resending it would only slow the link further.
+        // Skip an append whose entries are already on their way to the peer. Resending them would only slow
+        // the link further.
         if largeInFlight > 0 || !delivered.isEmpty, let entries = EntryRange(message),
             isInTransit(entries, at: now)
         {
@@ -137,7 +146,7 @@ public struct PeerLink: Sendable {
         return droppedWrites
     }
 
-    /// Records a batch from the peer. Returns false if it is a duplicate.
+    /// Records a batch of messages from the peer. Returns false if it is a duplicate.
     mutating func record(_ envelope: Envelope, at now: Instant) -> Bool {
         var isNew = seen.insert(envelope.batch, of: envelope.incarnation)
         if isPlanted(.takesBatchTwice) { isNew = true }
@@ -155,9 +164,9 @@ public struct PeerLink: Sendable {
         return true
     }
 
-    /// Whether a message is a leadership transfer that arrived too late and should be ignored. If the leader
-    /// has aborted the transfer, acting on it would depose the leader needlessly. If not, the leader resends
-    /// it with each heartbeat.
+    /// Whether a message is a leadership transfer (TimeoutNow) that arrived too late and should be ignored.
+    /// The leader may have aborted the transfer, and an election would depose it needlessly. Ignoring is
+    /// safe, because a leader resends the message with each heartbeat.
     func isStale(_ message: PeerMessage, of batch: UInt64) -> Bool {
         if isPlanted(.heedsLateHandOver) { return false }
         return message.isLeadershipTransfer && seen.lateness(of: batch) > limits.maxTransferLateness
@@ -165,14 +174,15 @@ public struct PeerLink: Sendable {
 
     mutating func hold(_ request: HeldRequest) { held.append(request) }
 
-    /// Holds the responses to this loop iteration's requests until disk write `sequence` is durable.
+    /// Delays the responses to the peer's requests from this event loop iteration until disk write `sequence`
+    /// is durable.
     mutating func scheduleHeld(after sequence: UInt64) {
         for index in held.indices where held[index].releaseAfter == .max {
             held[index].releaseAfter = sequence
         }
     }
 
-    /// Removes and returns all held requests, because the peer was removed.
+    /// Removes and returns all of the peer's requests that await a response. Called when the peer is removed.
     mutating func releaseHeld() -> [HeldRequest] {
         defer { held = [] }
         return held
@@ -183,8 +193,8 @@ public struct PeerLink: Sendable {
     /// When ``nextResponse(durable:at:)`` is next due.
     var deadline: Instant { held.first.map { $0.since + limits.hold } ?? .never }
 
-    /// Returns a held request that is ready for its response, with the messages to include; nil if there is
-    /// none.
+    /// Returns a peer request whose delayed response is now due, with the messages to piggyback on that
+    /// response; nil if there is none.
     mutating func nextResponse(durable: UInt64, at now: Instant) -> (
         HeldRequest, [PeerMessage], batch: UInt64
     )? {
@@ -193,7 +203,8 @@ public struct PeerLink: Sendable {
             )
         else { return nil }
         let request = held.remove(at: index)
-        // Delivery of a response is not confirmed, so large messages wait for a request.
+        // Put only small messages in a response, because its delivery is never confirmed. Large messages are
+        // sent in this node's own requests.
         return (request, takeMessages(areSmall: true).messages, nextBatch())
     }
 
@@ -205,9 +216,9 @@ public struct PeerLink: Sendable {
             return ([message], begin([message], bytes: message.encodedSizeHint, at: now))
         }
         guard !outbox.isEmpty, held.isEmpty, inFlight.count < limits.inFlight else { return nil }
-        // The last slot is reserved for small messages, so that heartbeats don't wait on a low-bandwidth
-        // link. On such a link large requests are sent one at a time, because a later one could arrive first
-        // and be rejected.
+        // Reserve the last in-flight request slot for small messages, so that heartbeats don't queue behind
+        // large appends. On a low-bandwidth link, send one large request at a time, because a later append
+        // could arrive first and be rejected.
         let isLowBandwidth = batchLimit < limits.batchBytes
         let (messages, bytes) = takeMessages(
             areSmall: largeInFlight >= (isLowBandwidth ? 1 : limits.inFlight - 1))
@@ -233,7 +244,8 @@ public struct PeerLink: Sendable {
         return request
     }
 
-    /// Whether the first of these entries is in a large request in flight, is queued, or was delivered.
+    /// Whether the first of these log entries is already queued, in a large request in flight, or recently
+    /// delivered.
     private func isInTransit(_ entries: EntryRange, at now: Instant) -> Bool {
         delivered.contains { $0.until > now && $0.entries.containsStart(of: entries) }
             || inFlight.values.contains {
@@ -242,7 +254,7 @@ public struct PeerLink: Sendable {
             || outbox.contains { EntryRange($0)?.containsStart(of: entries) ?? false }
     }
 
-    /// Adapts the batch size to the duration of a large request.
+    /// Adjusts the request size limit according to how long a large request took.
     private mutating func adapt(to duration: Instant.TimeAmount, bytes: Int, at now: Instant) {
         if duration > .seconds(1) {
             if isPlanted(.batchesIgnoreLine) { return }
@@ -280,7 +292,8 @@ public struct PeerLink: Sendable {
         longestWait(at: now) > limits.slow || lastSlow.map { now - $0 < .seconds(1) } ?? false
     }
 
-    /// Records a request without a response. Returns its forwarded writes if it definitely did not arrive.
+    /// Records a request that got no response. If the request definitely did not reach the peer, returns the
+    /// IDs of the client writes that it forwarded.
     mutating func failed(_ batch: UInt64, reached: Bool) -> [RequestID] {
         failures += 1
         isFailing = true

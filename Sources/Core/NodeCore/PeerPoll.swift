@@ -1,6 +1,6 @@
 import Primitives
 
-/// Schedules a query to several members and repeats it until they reply.
+/// Schedules a query to several members and repeats it until each member has replied.
 struct PeerPoll: Sendable {
     /// The delay before a member is queried again after a reply or a failure.
     static var retryDelay: Instant.TimeAmount { .milliseconds(25) }
@@ -9,7 +9,7 @@ struct PeerPoll: Sendable {
 
     /// When each member is next queried.
     private var due: [(node: NodeID, at: Instant)]
-    /// Queries are numbered from 1.
+    /// The number of the last query sent. Queries are numbered from 1.
     private(set) var lastQuery: UInt64 = 0
 
     /// Creates a poll in which every member is due immediately.

@@ -2,13 +2,13 @@ public import Consensus
 import Primitives
 import WAL
 
-/// A member's reply to the query of a node that has just started.
+/// A member's reply when a newly started node asks about the cluster and about its own last known state.
 public struct PeerStateReply: Sendable, Equatable {
     /// The member's voter state, or `none` if it doesn't know whether a cluster exists.
     public var voterState: Bootstrap.Reply
     /// The last entry that the member knows to be committed.
     public var committed: LogPosition
-    /// The last known state of the querying node, if any.
+    /// The term, vote and match index that the member remembers for the querying node, if any.
     public var lastKnownState: LastKnownPeerState?
 
     /// Creates a reply.
@@ -21,7 +21,7 @@ public struct PeerStateReply: Sendable, Equatable {
         self.lastKnownState = lastKnownState
     }
 
-    /// The implied reply of a release that does not support the query.
+    /// The reply assumed for a member that runs an older release without this query.
     public static var unsupported: PeerStateReply { PeerStateReply(voterState: .unsupported) }
 }
 

@@ -1,5 +1,5 @@
-// Recovers a replica from a data directory: verifies the identity, loads the newest valid checkpoint and
-// replays the log.
+// Recovers a replica from a data directory: verifies that the directory belongs to this node, loads the
+// newest valid checkpoint and replays the log.
 public import Consensus
 public import Primitives
 public import Replication
@@ -22,10 +22,11 @@ public struct RestoreSettings: Sendable {
     public var replicaLimits = Replica.Limits()
     /// The log's size limits.
     public var logLimits = WAL.Limits()
-    /// The store's limits, which must match the group's.
+    /// The store's limits, which must be the same on all members of the Raft group.
     public var storeLimits = Store.Limits()
-    /// A random disk ID, assigned if the directory is empty or has lost data. The node then abstains until it
-    /// has queried its peers: see ``VoteEligibility``. Nil for a node that bootstraps a cluster alone.
+    /// A random disk ID, assigned if the data directory is empty or has lost data. If it is set, the node
+    /// does not vote until it has queried its peers: see ``VoteEligibility``. Nil for a node that bootstraps
+    /// a cluster alone.
     public var newDisk: UInt64?
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var commitsWholeLog = false
@@ -58,11 +59,12 @@ public struct RestoreError: Error, Sendable, Equatable, CustomStringConvertible 
     public var log: WriteAheadLog<D>
     /// The checkpoints.
     public var checkpoints: CheckpointStore<D>
-    /// The state up to the last entry known to be committed, and the log's later entries.
+    /// The replica, with all known committed entries applied and the later entries still unapplied.
     public var replica: Replica
-    /// Whether the node may vote. Nil if nothing is recorded, in which case it may.
+    /// The recorded state that says whether the node may vote. Nil if none is recorded, in which case the
+    /// node may vote.
     public var voterState: VoterState?
-    /// See ``RestoreSettings/newDisk``.
+    /// The random disk ID to assign if the data directory has lost data; see ``RestoreSettings/newDisk``.
     public var newDisk: UInt64?
     /// Recovery messages for the operator.
     public var notes: [String]
@@ -116,8 +118,8 @@ public func restore<D: Disk>(
             limits: settings.logLimits)
         notes += log.recovered.notes
         if log.recovered.isTruncated, let newDisk = settings.newDisk {
-            // Record the loss of the vote before the log is written again, because writing would erase the
-            // evidence of the truncation.
+            // The log file was truncated, so this node must not vote. Record that before writing to the log,
+            // because a write would erase the evidence of the truncation.
             voterState = VoterState(disk: newDisk, hasVote: false)
             try voterState?.write(to: directory.path, on: disk)
         }
@@ -158,14 +160,15 @@ public func restore<D: Disk>(
     }
 }
 
-/// Whether a directory without an identity holds a node's log, so that nothing in it may be removed.
+/// Whether a data directory that lacks its identity file nevertheless holds a node's log. If so, nothing in
+/// the directory may be removed.
 func hasLostIdentity<D: Disk>(_ directory: borrowing DataDirectory<D>, _ disk: D) throws(DiskError) -> Bool {
     let names = try disk.list(directory.path)
     guard names.contains("log"), !names.contains("identity.tmp") else { return false }
     return try disk.list(directory.logDirectory).contains { $0.hasSuffix(".log") }
 }
 
-/// Removes the files left by an interrupted attempt to seed the directory.
+/// Removes the files left by an interrupted attempt to initialize the data directory with a state.
 private func removeLeftovers<D: Disk>(
     in directory: borrowing DataDirectory<D>, _ disk: D
 ) throws(DataDirectoryError) {
@@ -180,8 +183,8 @@ private func removeLeftovers<D: Disk>(
     }
 }
 
-/// Returns the directory's voter state. In a new directory the voter state is written before the identity
-/// file, so a directory with only an identity file was created by an older release.
+/// Returns the directory's voter state. A new directory gets its voter state before its identity file, so an
+/// identity file without a voter state means that an older release created the directory.
 private func loadVoterState<D: Disk>(
     in directory: borrowing DataDirectory<D>, _ newDisk: UInt64, _ disk: D
 ) throws(DataDirectoryError) -> VoterState? {
@@ -278,7 +281,7 @@ private func replay<D: Disk>(
                     break
                 }
                 _ = base.keyspace.apply(encoded: entry.payload, index: entry.index, term: entry.term)
-                // No clients are waiting yet.
+                // Discard the store's notifications, because no clients are waiting during startup.
                 _ = base.keyspace.takeNotifications()
             case .configuration:
                 members = try Configuration(decoding: entry.payload)
@@ -297,7 +300,8 @@ private func replay<D: Disk>(
         hardState: hardState, snapshot: base.reference, log: log.terms,
         configurations: log.recovered.configurations)
     if isPlanted(.forgetsLoggedMembers) { restored.configurations = [] }
-    // A single node has no peers to query.
+    // A single-node cluster has no peers that could confirm its state, so its node never abstains from
+    // voting.
     let list = base.keyspace.memberList
     restored.abstains = abstains && (list.version > 0 ? list.active.count : settings.voters.count) > 1
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)

@@ -28,9 +28,9 @@ public func seedDataDirectory<D: Disk>(
         if try hasLostIdentity(directory, disk) {
             throw DataDirectoryError.unidentified(path: directory.path)
         }
-        // Deny the node its vote until everything is written, and write the identity file after the state. If
-        // seeding is interrupted before the identity file exists, it can be retried. A later interruption is
-        // treated as a lost disk.
+        // Mark the node as unable to vote until everything is written, and write the identity file after the
+        // state. An attempt interrupted before the identity file exists can be retried. A later interruption
+        // is treated as a lost disk.
         var voterState = VoterState(disk: diskNumber, hasVote: false)
         try voterState.write(to: directory.path, on: disk)
         try disk.createDirectory(directory.checkpointDirectory)

@@ -7,10 +7,11 @@ import Store
 
 /// Tracks the verification of each checkpoint transfer, and which checkpoints are corrupt.
 struct ServedCheckpoints: Sendable {
-    /// The maximum number of transfers verified at a time. Older ones are left to the peers' own checks.
+    /// The maximum number of checkpoint transfers verified at a time. Beyond it, the oldest transfers are
+    /// verified only by the receiving peers.
     static let transferLimit = 16
-    /// The minimum time between two corruption reports. It doubles each time, so that a failing disk is not
-    /// rewritten continuously.
+    /// The minimum time between two reports of a corrupt checkpoint. Each report triggers a new checkpoint,
+    /// so the interval doubles each time to spare a failing disk.
     static let minReportInterval = Instant.TimeAmount.seconds(10)
     /// The maximum time between two corruption reports.
     static let maxReportInterval = Instant.TimeAmount.seconds(300)
@@ -52,7 +53,7 @@ struct ServedCheckpoints: Sendable {
                 return true
             }
             try transfer.inspector.finish()
-            // The disk works, so reset the backoff.
+            // The whole checkpoint was valid, so reset the backoff between corruption reports.
             reportInterval = Self.minReportInterval
             return true
         } catch {

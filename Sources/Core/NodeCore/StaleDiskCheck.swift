@@ -3,13 +3,14 @@ import Primitives
 /// Checks at startup whether a voter's data directory is stale, by asking the peers what they last knew about
 /// this node.
 ///
-/// A directory restored from an older copy still says that the node may vote, but lacks its later votes and
-/// acknowledgements. The peers may remember those, so the node abstains until it has queried them. It waits
-/// only briefly for silent peers, so that one dead member does not keep this node from voting.
+/// A directory restored from an older copy still says that the node may vote, but lacks the node's later
+/// votes and acknowledgements. The peers may remember those, so the node does not vote until it has queried
+/// them. It waits only briefly for silent peers, so that a dead member can't block its vote.
 struct StaleDiskCheck: Sendable {
     /// How long to wait for the other peers after the first reply. Shorter than an election timeout.
     static var gracePeriod: Instant.TimeAmount { .milliseconds(300) }
-    /// How long to wait for any reply. Without another member there is no quorum anyway.
+    /// How long to wait for the first reply. The wait costs little, because no quorum is possible until
+    /// another member responds.
     static var replyTimeout: Instant.TimeAmount { .seconds(1) }
     /// How long to keep querying silent peers, because one that returns later may still reveal lost state.
     static var pollDuration: Instant.TimeAmount { .seconds(30) }
@@ -27,7 +28,7 @@ struct StaleDiskCheck: Sendable {
         startedAt = now
     }
 
-    /// Also queries a peer that the data directory did not list.
+    /// Adds a peer to query that the data directory did not list as a member.
     mutating func add(_ peer: NodeID) {
         guard !peers.contains(where: { $0.id == peer }) else { return }
         peers.append((peer, .queried))
@@ -45,7 +46,7 @@ struct StaleDiskCheck: Sendable {
         poll.dueQueries(at: now)
     }
 
-    /// Records that a member replied without revealing lost state, or was unreachable.
+    /// Records that a member was unreachable, or that its reply showed no sign that this node has lost state.
     mutating func record(_ node: NodeID, hasReplied: Bool, at now: Instant) {
         guard let index = peers.firstIndex(where: { $0.id == node }), peers[index].state != .replied else {
             return
@@ -56,7 +57,7 @@ struct StaleDiskCheck: Sendable {
         poll.schedule(node, at: hasReplied ? .never : now + delay)
     }
 
-    /// Whether the node may vote: no reachable peer has revealed lost state.
+    /// Whether this node may vote: every reachable peer has replied, or the wait for replies has timed out.
     func isSatisfied(at now: Instant) -> Bool {
         now >= waitDeadline || (firstReply != .never && !peers.contains { $0.state == .queried })
     }

@@ -1,5 +1,6 @@
-// Decides whether a node may vote. The caller transports the peer queries and replies, and provides the disk
-// to which each change is written before it takes effect.
+// Decides whether a node may vote, which is unsafe after it has lost data. The caller sends the queries to
+// peers, passes in their replies, and provides the disk. Each change is written to disk before it takes
+// effect.
 
 import Consensus
 public import Primitives
@@ -10,11 +11,11 @@ public import WAL
 public struct VoteEligibility: Sendable {
     /// A change to report to the operator.
     public enum Change: Sendable, Equatable {
-        /// The data directory has less data than the node once had, so the node rejoins.
+        /// The node has lost data, so it must catch up with the cluster before it votes again.
         case rejoins(isOldCopy: Bool)
         /// The node has caught up and may vote again.
         case rejoined
-        /// The change could not be written. It is retried a second later.
+        /// The new voter state could not be written to disk. The write is retried a second later.
         case failed(DiskError)
     }
 
@@ -22,12 +23,13 @@ public struct VoteEligibility: Sendable {
     public private(set) var voterState: VoterState?
     /// The bootstrap protocol, which runs only while the node may not vote.
     public private(set) var bootstrap: Bootstrap?
-    /// Exists while the peers are being asked whether a voter's data directory is stale.
+    /// The startup check that asks the peers whether this voter's data directory is stale; nil when it is not
+    /// running.
     private var staleDiskCheck: StaleDiskCheck?
     /// The voter state to write next.
     private var pendingState: VoterState?
     private var nextWriteAt = Instant.zero
-    /// The node's membership change count when the set of polled peers was last updated.
+    /// The value of `Node.memberChanges` when the set of peers to query was last updated.
     private var seenMemberChanges: UInt64 = 0
 
     private let localID: NodeID
@@ -70,8 +72,8 @@ public struct VoteEligibility: Sendable {
     /// Returns this node's reply to a query from `peer`.
     public func stateReply(of node: Node, for peer: NodeID) -> PeerStateReply {
         let voterState = voterState ?? VoterState(disk: 0, hasVote: true)
-        // A node that has log entries but may not vote replies "unknown": a cluster exists, but the node
-        // can't say which disks bootstrapped it.
+        // Report the voter state as unknown if this node has log entries but may not vote. A cluster exists
+        // in that case, but this node can't say which disks bootstrapped it.
         let isKnown = voterState.hasVote || node.replica.raft.lastIndex == .zero
         let raft = node.replica.raft
         return PeerStateReply(
@@ -115,7 +117,8 @@ public struct VoteEligibility: Sendable {
         return .rejoins(isOldCopy: false)
     }
 
-    /// Makes any progress that has become possible. Each change is written to disk before it takes effect.
+    /// Advances the node towards being allowed to vote, and returns any change to report. Each change is
+    /// written to disk before it takes effect.
     public mutating func progress<D: Disk>(
         _ node: inout Node, at now: Instant, wall: WallTime, directory: String, on disk: D
     ) -> Change? {

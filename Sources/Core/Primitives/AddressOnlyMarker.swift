@@ -1,7 +1,7 @@
-/// A stored property that makes the compiler pass a large, frequently used struct by address.
+/// A marker property that makes the compiler pass a large, frequently used struct by address.
 ///
-/// Otherwise the compiler copies the whole struct for most calls of nonmutating methods. A struct that
-/// contains an existential is address-only, so it is not copied.
+/// Without it, the compiler copies the whole struct for most calls of nonmutating methods. The marker
+/// contains an existential, which makes the enclosing struct address-only.
 public struct AddressOnlyMarker: Sendable {
     private let nothing: (any Sendable)? = nil
 

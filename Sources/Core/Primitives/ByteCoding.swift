@@ -46,7 +46,7 @@ public struct ByteWriter: Sendable {
         bytes.append(UInt8(rest))
     }
 
-    /// Writes a counter as a varint.
+    /// Writes a typed counter, such as a term or log index, as a varint.
     public mutating func counter(_ value: some Counter) { varint(value.rawValue) }
 
     /// Writes a signed integer in zigzag encoding, so that small magnitudes stay short.
@@ -112,8 +112,8 @@ public struct ByteReader: Sendable {
         Number(truncatingIfNeeded: try littleEndian(Number.bitWidth / 8))
     }
 
-    /// Reads a little-endian integer of `size` bytes, at most eight. Not generic, because other modules
-    /// specialize only short generic functions.
+    /// Reads a little-endian integer of `size` bytes, at most eight. It is not generic for speed: the
+    /// compiler specializes only short generic functions across modules.
     public mutating func littleEndian(_ size: Int) throws(ByteReaderError) -> UInt64 {
         guard rest.count >= size else { throw .truncated }
         var value: UInt64 = 0
@@ -151,7 +151,7 @@ public struct ByteReader: Sendable {
         return value
     }
 
-    /// Reads a counter.
+    /// Reads a typed counter, such as a term or log index, from a varint.
     public mutating func counter<Value: Counter>(_: Value.Type = Value.self) throws(ByteReaderError) -> Value
     {
         Value(try varint())

@@ -19,7 +19,8 @@ public struct FIFO<Element: Sendable>: Sendable {
         guard head < elements.count else { return nil }
         let element = elements[head]
         head += 1
-        // Compact only when the move is amortized by the elements already removed.
+        // Drop the consumed prefix only when it is at least half of the array, so that the cost of moving
+        // elements is amortized.
         if head == elements.count || head > 4096 && head * 2 > elements.count {
             elements.removeFirst(head)
             head = 0

@@ -1,5 +1,6 @@
-// During a rolling upgrade, nodes of two releases run together. Each format that the older release can't read
-// has a level, and is written only after the cluster has agreed on that level.
+// During a rolling upgrade, nodes of two releases run together. Each data format that the older release can't
+// read is assigned a format level (a version number), and is written only after the cluster has agreed on
+// that level.
 
 /// A format version: a build can read every command, row, checkpoint and message up to its level.
 ///
@@ -14,7 +15,7 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
 
     /// The level of releases that predate format levels.
     public static let first = FormatLevel(1)
-    /// Allows the cluster time recorded in the log to be set back.
+    /// Allows the wall-clock time recorded in the log to move backwards, after a wrong clock is corrected.
     public static let timeTurnsBack = FormatLevel(2)
     /// Adds content types to values.
     public static let contentTypes = FormatLevel(2)
@@ -24,19 +25,19 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let provenPeers = FormatLevel(2)
     /// Adds users, roles, tokens, limits and quotas.
     public static let users = FormatLevel(2)
-    /// Adds incremental cleanup of leases after very many of their keys are deleted.
+    /// Adds incremental cleanup of a lease's attached keys after a very large number of them are deleted.
     public static let sweptLeases = FormatLevel(2)
-    /// Adds the random history ID, which identifies one bootstrap or restore, to the state.
+    /// Adds the history ID to the state: the cluster's random identity, chosen at each bootstrap or restore.
     public static let historyIdentity = FormatLevel(3)
     /// Adds the exchange of state digests between replicas.
     public static let stateDigests = FormatLevel(3)
     /// Adds a memory budget for caches to the state.
     public static let cacheBudget = FormatLevel(3)
-    /// Lets a process take over a group membership and fence its holder.
+    /// Lets a new process take over a member's name in a worker group, and fence off the previous process.
     public static let memberFencing = FormatLevel(3)
     /// Adds peer authentication with a generated secret, and encrypted datagrams.
     public static let peerSecret = FormatLevel(3)
-    /// Adds owners to leases, requests and derived tokens. Writes are checked against them.
+    /// Adds ownership to leases, requests and derived tokens. Writes are checked against the owner.
     public static let owners = FormatLevel(3)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
@@ -44,6 +45,6 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     /// Orders by number.
     public static func < (a: FormatLevel, b: FormatLevel) -> Bool { a.rawValue < b.rawValue }
 
-    /// The number.
+    /// The level's number as text.
     public var description: String { "\(rawValue)" }
 }

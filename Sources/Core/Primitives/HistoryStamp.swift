@@ -1,26 +1,27 @@
-/// Identifies the bootstrap or restore that a replica's state descends from (its history). Peers compare
-/// stamps before they accept messages.
+/// Identifies the cluster bootstrap or restore that a replica's state descends from. Nodes compare these
+/// values before accepting each other's messages, so that unrelated logs are never merged.
 public struct HistoryStamp: Hashable, Sendable {
-    /// A digest of the restored state; nil if the cluster was bootstrapped empty.
+    /// A hash of the restored backup's state; nil if the cluster was bootstrapped empty.
     ///
-    /// Members are restored one by one, so until the first commit this digest is the only identifier that
-    /// they share.
+    /// Members are restored separately, so until the first commit only this hash shows that they came from
+    /// the same backup.
     public var origin: UInt64?
-    /// The random history ID; nil until the log entry that assigns it is applied.
+    /// The history ID (the cluster's random identity); nil until the log entry that assigns it is applied.
     public var id: HistoryID?
     /// The index of the log entry that assigned `id`.
     public var since = LogIndex.zero
 
-    /// Creates a stamp. Without arguments it is that of an empty state, or of a release without identities.
+    /// Creates a stamp. The default arguments describe an empty state, or a node whose release predates
+    /// history IDs (random cluster identities).
     public init(origin: UInt64? = nil, id: HistoryID? = nil, since: LogIndex = .zero) {
         (self.origin, self.id, self.since) = (origin, id, since)
     }
 
-    /// Whether the state was restored from a backup and has not yet been assigned its history ID and new
-    /// counter values.
+    /// Whether the state was restored from a backup and still awaits the log entry that assigns its history
+    /// ID (the cluster's random identity) and advances its counters.
     public var isPendingRestore: Bool { origin != nil && id == nil }
 
-    /// Writes the binary encoding, in which zero means nil.
+    /// Writes the binary encoding. A nil `origin` or `id` is written as zero.
     public func encode(into writer: inout ByteWriter) {
         writer.fixed(origin ?? 0)
         writer.fixed(id?.rawValue ?? 0)
@@ -38,7 +39,7 @@ public struct HistoryStamp: Hashable, Sendable {
 }
 
 extension HistoryStamp: LosslessStringConvertible {
-    /// The text form for URLs: origin, identity and index in hexadecimal, joined by hyphens.
+    /// The text form for URLs: `origin`, `id` and `since` in hexadecimal, joined by hyphens.
     public var description: String {
         [origin ?? 0, id?.rawValue ?? 0, since.rawValue].map { String($0, radix: 16) }.joined(separator: "-")
     }

@@ -61,13 +61,13 @@ public struct Revision: Counter {
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
 }
 
-/// One of several consensus groups that may share a node. There is one today.
+/// Identifies a Raft group. A node could host several groups, but currently has only one.
 public struct GroupID: Counter {
     /// The numeric value.
     public let rawValue: UInt64
     /// Creates a group ID.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
-    /// The only group of today's clusters.
+    /// The only Raft group that clusters currently have.
     public static let first = GroupID(1)
 }
 
@@ -81,13 +81,13 @@ public struct ClusterID: Counter {
     public var description: String { hexadecimal(rawValue, digits: 16) }
 }
 
-/// Identifies one history of a cluster: the log that began with one bootstrap or one restore.
+/// The cluster's random identity, chosen anew at each bootstrap or restore.
 ///
 /// A ``ClusterID`` is derived from names, so two unrelated logs can share it. They never share a history ID.
 public struct HistoryID: Counter {
     /// The numeric value.
     public let rawValue: UInt64
-    /// Creates a history ID.
+    /// Creates a history ID (a cluster's random identity) from its numeric value.
     public init(_ rawValue: UInt64) { self.rawValue = rawValue }
     /// Sixteen hexadecimal digits.
     public var description: String { hexadecimal(rawValue, digits: 16) }

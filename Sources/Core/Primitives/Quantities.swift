@@ -10,7 +10,7 @@ extension Instant.TimeAmount {
             guard let number = DecimalNumber(removingFrom: &rest) else { return nil }
             let name = rest.prefix { !$0.isDigit }
             rest = rest[name.endIndex...]
-            // The 30 of `1h30` could be minutes or seconds.
+            // Only a lone number may omit its unit: the 30 in `1h30` could mean minutes or seconds.
             guard !name.isEmpty || previousUnit == .max, let unit = Self.nanoseconds(in: name),
                 unit < previousUnit
             else { return nil }
@@ -57,7 +57,8 @@ private struct DecimalNumber {
     var whole: UInt64 = 0
     var fraction = 0.0
 
-    /// Removes the number at the start of `text`.
+    /// Parses the number at the start of `text` and removes it from `text`. Returns nil if `text` does not
+    /// start with a digit.
     init?(removingFrom text: inout ArraySlice<UInt8>) {
         guard text.first?.isDigit == true else { return nil }
         while let digit = text.first, digit.isDigit {
@@ -73,7 +74,7 @@ private struct DecimalNumber {
         text = text[digits.endIndex...]
     }
 
-    /// Returns nil if the product does not fit.
+    /// Returns this number multiplied by `unit`, or nil on overflow.
     func scaled(by unit: UInt64) -> Int64? {
         let (product, isTooBig) = whole.multipliedReportingOverflow(by: unit)
         let (sum, overflow) = product.addingReportingOverflow(UInt64((fraction * Double(unit)).rounded()))

@@ -4,7 +4,8 @@
 /// and surrounding white space are removed.
 package func secretText(_ bytes: [UInt8]) -> String {
     var text: String
-    // Secrets are ASCII, so the position of a zero byte gives the byte order if there is no mark.
+    // Without a byte order mark, UTF-16 is recognised by its zero bytes: secrets are ASCII, so a zero first
+    // byte means big-endian.
     let isBigEndian = bytes.starts(with: [0xfe, 0xff]) || bytes.first == 0
     if isBigEndian || bytes.starts(with: [0xff, 0xfe]) || bytes.dropFirst().first == 0 {
         let units = stride(from: 0, to: bytes.count - 1, by: 2).map { index in
@@ -15,7 +16,8 @@ package func secretText(_ bytes: [UInt8]) -> String {
     } else {
         text = String(decoding: bytes, as: UTF8.self)
     }
-    // Concatenated files have marks in the middle, and text copied from a web page has zero-width spaces.
+    // Remove byte order marks, which concatenated files have in the middle, and zero-width spaces, which come
+    // with text copied from a web page.
     text.unicodeScalars.removeAll { $0 == "\u{feff}" || $0 == "\u{200b}" }
     return text.trimmingWhitespace()
 }

@@ -122,7 +122,7 @@ public struct AlgorithmSpecification: Sendable, Equatable {
     public let title: String
     /// The algorithm's category.
     public let purpose: Purpose
-    /// The entity whose state changes.
+    /// Describes what has these states, such as "each node".
     public let subject: String
     /// The publication that describes the algorithm.
     public let source: String

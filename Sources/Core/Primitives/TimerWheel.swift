@@ -1,15 +1,15 @@
-/// A timing wheel that reports which slots are due, usually with one entry per slot.
+/// A timing wheel that reports which slots (the caller's numbered timers, such as connections) are due.
 ///
-/// Postponing a deadline is free: the entry stays, and the slot's real deadline is checked when it fires.
-/// Only an earlier deadline adds a second entry, which makes the first stale. So ten thousand idle
-/// connections cost nothing per loop iteration, and a little each minute.
+/// Postponing a deadline is free: the old entry stays, and the caller checks the real deadline when it fires.
+/// Only an earlier deadline adds a second entry, which makes the first stale. Idle connections therefore cost
+/// nothing per event loop iteration.
 public struct TimerWheel: Sendable {
-    /// The tick length in nanoseconds, which is the most by which a slot is reported late.
+    /// The tick length in nanoseconds. A timer is reported at most one tick late.
     public static let tick: Int64 = 25_000_000
     /// The number of buckets, a power of two. A deadline beyond the wheel's range goes in the last bucket and
     /// is reinserted when that bucket fires.
     private static let bucketCount = 1024
-    /// No tick: the slot has no valid entry.
+    /// A sentinel tick, meaning that a timer has no valid entry in the wheel.
     public static let none = Int64.max
 
     private var buckets = [[UInt32]](repeating: [], count: bucketCount)
@@ -20,13 +20,13 @@ public struct TimerWheel: Sendable {
     /// Creates a wheel whose current time is `now`.
     public init(at now: Instant) { current = now.nanoseconds / Self.tick }
 
-    /// Returns the tick at which a slot with this deadline should be checked.
+    /// Returns the tick at which a timer with this deadline should be checked.
     public func tick(for deadline: Instant) -> Int64 {
         let whole = deadline.nanoseconds / Self.tick
         return min(max(whole + 1, current + 1), current + Int64(Self.bucketCount) - 1)
     }
 
-    /// Inserts a slot at a tick returned by ``tick(for:)``.
+    /// Schedules timer number `slot` at a tick returned by ``tick(for:)``.
     public mutating func insert(_ slot: UInt32, at tick: Int64) {
         let bucket = Int(tick) & (Self.bucketCount - 1)
         buckets[bucket].append(slot)

@@ -13,8 +13,8 @@ public final class TraceContext: Sendable {
     /// The vendor-specific `tracestate`, as received; empty if there is none.
     public let state: String
 
-    /// The maximum size of ``state`` in bytes, which is the minimum that the Recommendation (3.3.1.5) asks to
-    /// propagate.
+    /// The maximum size of ``state`` in bytes. W3C Trace Context (3.3.1.5) asks implementations to propagate
+    /// at least this much.
     public static let stateLimit = 512
 
     /// Creates a context. Returns nil if an ID is zero or the state is invalid.
@@ -73,8 +73,8 @@ public final class TraceContext: Sendable {
     public var traceID: String { hexadecimal(traceHigh, digits: 16) + hexadecimal(traceLow, digits: 16) }
     /// The span's identifier: 16 hexadecimal digits.
     public var spanID: String { hexadecimal(span, digits: 16) }
-    /// The value of the `traceparent` header, in version 00. Flags other than "sampled" are zero, as the
-    /// Recommendation (3.2.2.5) requires.
+    /// The value of the `traceparent` header, in version 00. Flags other than "sampled" are zero, as W3C
+    /// Trace Context (3.2.2.5) requires.
     public var traceparent: String { "00-\(traceID)-\(spanID)-\(isSampled ? "01" : "00")" }
 }
 

@@ -23,9 +23,9 @@ public struct DigestRound: Sendable, Comparable {
     }
 }
 
-/// One replica's report in a round.
+/// One replica's report in a round of comparing the replicas' state hashes.
 public struct DigestReport: Sendable, Equatable {
-    /// A replica's progress in a round.
+    /// A replica's progress in hashing its state for a comparison round.
     public enum Status: Sendable, Equatable {
         /// The replica has not responded.
         case unreachable
@@ -55,11 +55,12 @@ public struct DigestReport: Sendable, Equatable {
 
     /// The digest, if there is one.
     public var digest: UInt64? { if case .digest(let value) = status { value } else { nil } }
-    /// The digest, if it counts in the comparison.
+    /// The state hash, or nil if there is none or the replica is out of service and so excluded from the
+    /// comparison.
     public var countedDigest: UInt64? { isOutOfService ? nil : digest }
 }
 
-/// The result of a round.
+/// The result of one round of comparing the replicas' state hashes.
 public struct DigestComparison: Sendable, Equatable {
     /// The round.
     public var round: DigestRound
@@ -85,12 +86,13 @@ public struct DigestComparison: Sendable, Equatable {
 
 /// The messages with which replicas compare their states. They may be lost, repeated and reordered.
 public enum DigestMessage: Sendable, Equatable {
-    /// To the leader: run a round later than this one.
+    /// Asks the leader to run a comparison round later than this one.
     case request(after: DigestRound)
-    /// From the leader, repeated until the round ends: hash the state at the round's index, and report.
+    /// Tells a replica to hash its state at the round's log index and report the result. The leader repeats
+    /// it until the round ends.
     case poll(DigestRound)
-    /// To the leader, in response to a poll and when the digest is ready.
+    /// A replica's report to the leader, sent in response to a poll and when its state hash is ready.
     case report(DigestRound, DigestReport)
-    /// From the leader: the round has ended.
+    /// The comparison's result, which the leader sends when the round ends.
     case result(DigestComparison)
 }

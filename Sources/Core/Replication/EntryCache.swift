@@ -43,8 +43,8 @@ struct EntryCache: Sendable {
     }
 
     /// Returns a prefix of `range` whose payloads fit in `maxBytes`, but at least one entry; nil if the first
-    /// is not cached. Only payloads count, as in Raft's own sizing: a range that Raft has sized must not be
-    /// shortened here, or the next append would be out of order.
+    /// is not cached. Only payload bytes count, exactly as in Raft. If this function shortened a range that
+    /// Raft had already fitted, the next pipelined append would leave a gap.
     func entries(in range: Range<LogIndex>, maxBytes: Int) -> [Entry]? {
         if range.isEmpty { return [] }
         guard let first = firstIndex, let last = lastIndex, range.lowerBound >= first,

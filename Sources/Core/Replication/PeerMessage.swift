@@ -10,9 +10,9 @@ public enum PeerMessage: Sendable, Equatable {
     case forward(Forward)
     /// The leader rejected forwarded writes, so they are not in any log.
     case forwardRejected(ForwardRejection)
-    /// Asks the leader to transfer leadership to that node, or to the most up-to-date one.
+    /// Asks the leader to transfer leadership to the given node, or to the most up-to-date voter if nil.
     case transfer(to: NodeID?)
-    /// A message from one participant to another's inbox.
+    /// An application message for a recipient's inbox. It bypasses the Raft log.
     case inbox(InboxMessage)
     /// A step in the comparison of the replicas' states.
     indirect case digest(DigestMessage)
@@ -20,8 +20,8 @@ public enum PeerMessage: Sendable, Equatable {
 
 /// Client writes forwarded to the leader by the node that received them.
 ///
-/// They may be proposed only in `term`. Once an entry of a later term is applied, a write that has not been
-/// applied never will be, so the sender can safely resend it.
+/// They may be proposed only in `term`. Once the sender applies an entry of a later term, any of these writes
+/// that is still unapplied can never commit, so the sender can safely resend it.
 public struct Forward: Sendable, Equatable {
     /// The term of the intended leader. The leader of any other term rejects the writes.
     public var term: Term
@@ -67,11 +67,11 @@ public struct ForwardRejection: Sendable, Equatable {
         case storageFull = 3
     }
 
-    /// The term specified by the forward.
+    /// The term of the leader to which the writes were forwarded.
     public var term: Term
     /// The reason why the writes were not proposed.
     public var reason: Reason
-    /// The writes.
+    /// The request IDs of the rejected writes.
     public var requests: [RequestID]
 
     /// Creates a rejection.
@@ -82,7 +82,7 @@ public struct ForwardRejection: Sendable, Equatable {
     }
 }
 
-/// A message for the inbox of a participant, delivered at most once and not kept on disk.
+/// An application message for a recipient's inbox. It is delivered at most once and is not stored on disk.
 public struct InboxMessage: Sendable, Equatable {
     /// The sender's self-declared name.
     public var sender: String
@@ -90,7 +90,7 @@ public struct InboxMessage: Sendable, Equatable {
     public var recipient: String
     /// The channel name.
     public var channel: String
-    /// The ID that was returned to the sender.
+    /// The message's ID, which the API returned to the sending client.
     public var id: RequestID
     /// The content.
     public var body: [UInt8]

@@ -39,9 +39,9 @@ extension Replica {
         releaseBarriers(into: &effects)
     }
 
-    /// Applies a command. A command that changes very many keys is deferred to the next loop iteration, so
-    /// that pending messages are sent first and all nodes apply it concurrently. Returns false if it was
-    /// deferred.
+    /// Applies a command, or returns false if it is deferred. A command that changes a very large number of
+    /// keys waits for the next event loop iteration. Pending messages are then sent first, so followers can
+    /// apply the command at the same time as the leader.
     private mutating func apply(
         _ entry: Entry, at now: Instant, into effects: inout [ReplicaEffect]
     ) -> Bool {
@@ -94,8 +94,8 @@ extension Replica {
     }
 
     /// Requests a checkpoint when the log written since the last one is larger than the data, which keeps
-    /// checkpoint I/O proportional to log I/O. A corrupt checkpoint is replaced even if no entry was applied
-    /// since, because the quorum may depend on a follower that is waiting for that checkpoint.
+    /// checkpoint I/O proportional to log I/O. A corrupt checkpoint is replaced even without new entries,
+    /// because a follower needed for the quorum may be waiting to fetch it.
     mutating func considerCheckpoint(into effects: inout [ReplicaEffect]) {
         let isDue =
             logBytesSinceCheckpoint > limits.checkpointLogBytes
@@ -134,8 +134,9 @@ extension Replica {
             appliedTerm = max(appliedTerm, position.term)
             configuration = reference.configuration
             logBytesSinceCheckpoint = 0
-            // A snapshot does not list the commands that it contains. Any pending write sent in or before the
-            // term of its last entry may be among them.
+            // The snapshot may already include any pending write sent in or before its last term, and it does
+            // not list its commands. Resend such a write only if the leader rejected it; otherwise report its
+            // outcome as unknown.
             for id in writes.sent(before: position.term.next) {
                 var mayResend = writes[id]?.isRejected == true
                 if isPlanted(.resendsAfterInstall) { mayResend = true }
@@ -146,8 +147,8 @@ extension Replica {
                 }
             }
         }
-        // If the log is reset, the disk write that resets it also clears the entry cache. Otherwise the log
-        // extends beyond the snapshot, and the cache holds the unapplied entries.
+        // The entry cache needs no clearing here. If Raft resets the log, the resulting disk write also
+        // clears the cache. Otherwise the cache still holds the unapplied entries after the snapshot.
         stepRaft(.snapshotInstalled(reference), at: now, into: &effects)
         releaseBarriers(into: &effects)
     }

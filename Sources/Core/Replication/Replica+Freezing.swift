@@ -3,8 +3,8 @@ public import Primitives
 import Store
 
 extension Replica {
-    /// Emits ``ReplicaEffect/frozen(_:)`` when exactly `index` is applied, which may be now. Replaces an
-    /// earlier request; nil cancels it.
+    /// Requests an immutable copy of the state at exactly `index`. ``ReplicaEffect/frozen(_:)`` is emitted
+    /// when that index is applied, which may be now. Replaces an earlier request; nil cancels it.
     public mutating func freeze(at index: LogIndex?, into effects: inout [ReplicaEffect]) {
         freezeAt = index
         if keyspace.appliedIndex == index { freeze(into: &effects) }

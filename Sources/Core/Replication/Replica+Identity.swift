@@ -2,32 +2,34 @@ public import Consensus
 public import Primitives
 import Store
 
-/// A leader's progress in proposing the history ID, which identifies this bootstrap or restore of the
-/// cluster.
+/// A leader's progress in proposing the history ID: the cluster's random identity, chosen at each bootstrap
+/// or restore.
 struct HistoryProposal: Sendable {
     /// The term in which `id` was chosen.
     var term = Term.zero
-    /// The first history ID in the leader's log, which is the one that takes effect.
+    /// The first history ID (cluster identity) in the leader's log. If several were proposed, only the first
+    /// takes effect.
     var id: HistoryID?
     var retryAt = Instant.zero
 }
 
 extension Replica {
-    /// When the leader must next propose a history ID; never if there is nothing to propose.
+    /// When the leader must next propose a history ID (the cluster's random identity); never if there is
+    /// nothing to propose.
     var identityDeadline: Instant {
         keyspace.history.id == nil && raft.role == .leader && keyspace.agreedLevel >= .historyIdentity
             ? historyProposal.retryAt : .never
     }
 
-    /// On the leader, proposes a history ID if the state has none yet.
+    /// On the leader, proposes a history ID (the cluster's random identity) if the state has none yet.
     mutating func identifyHistory(at now: Instant, wall: WallTime) {
         guard raft.role == .leader else { return }
         if historyProposal.term != raft.term {
             historyProposal = HistoryProposal(term: raft.term, id: firstUnappliedIdentity()?.id)
         }
         guard keyspace.agreedLevel >= .historyIdentity else { return }
-        // After a restore, propose this command ahead of all others. It advances the counters, and no other
-        // command may use them before that.
+        // After a restore, propose this command ahead of all others. It advances the store's counters beyond
+        // the backup's values, and no other command may use the old values.
         let goesFirst = keyspace.history.isPendingRestore && !proposals.isEmpty
         guard goesFirst || now >= historyProposal.retryAt else { return }
         historyProposal.retryAt = now + limits.timerRetry
@@ -37,20 +39,22 @@ extension Replica {
         propose(.act(AnyAction(action)), wall: wall, first: true)
     }
 
-    /// Returns the history ID that a leader or candidate has in its log but has not applied yet. Peers that
-    /// have applied the ID use it to recognise this node as part of their cluster.
+    /// Returns the history ID (the cluster's random identity) that a leader or candidate has in its log but
+    /// has not applied yet. Peers that have applied the ID use it to recognise this node as part of their
+    /// cluster.
     public mutating func unappliedIdentity() -> HistoryID? {
         guard keyspace.history.id == nil, raft.role != .follower else { return nil }
         let isKnown = raft.role == .leader && historyProposal.term == raft.term
         return isKnown ? historyProposal.id : firstUnappliedIdentity()?.id
     }
 
-    /// Returns the first history ID in the unapplied part of the log, and the position of its entry.
+    /// Returns the first history ID (the cluster's random identity) in the unapplied part of the log, and the
+    /// position of its entry.
     public func firstUnappliedIdentity() -> (id: HistoryID, position: LogPosition)? {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             index = index.next
-            // Checking the length avoids decoding large writes.
+            // The command that assigns the ID is small, so skip large entries without decoding them.
             guard entry.kind == .command, entry.payload.count < 128,
                 let command = try? Command(decoding: entry.payload),
                 case .coordinate(.act(let action)) = command.operation,

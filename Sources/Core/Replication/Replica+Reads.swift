@@ -11,8 +11,8 @@ struct PendingReads: Sendable {
         var leaderDeadline: Instant
     }
     struct Round: Sendable {
-        /// The round's read index requests. All were sent after its reads arrived, so a response to any of
-        /// them is valid.
+        /// The tokens of the read index requests sent for these reads, including retries. All were sent after
+        /// the reads arrived, so a response to any of them is valid.
         var tokens: [UInt64]
         var reads: [Pending]
         /// When to retry, because the request or its response may be lost.
@@ -23,21 +23,21 @@ struct PendingReads: Sendable {
         var reads: [Pending]
     }
 
-    /// Reads waiting for the next round.
+    /// Reads for which no read index request has been sent yet.
     var waiting: [Pending] = []
-    /// Rounds waiting for the leader's read index.
+    /// Groups of reads (rounds) that each wait for a read index from the leader.
     private(set) var rounds: [Round] = []
     /// Reads waiting for their read index to be applied.
     var barriers: [Barrier] = []
-    /// The earliest start of a new round after a failure.
+    /// The earliest time for a new read index request after one has failed.
     var retryAt = Instant.zero
-    /// A lower bound on the earliest deadline.
+    /// No pending read times out before this time. It may be earlier than the actual first deadline.
     private(set) var earliestDeadline = Instant.never
     var count = 0
     private var lastToken: UInt64 = 0
 
-    /// Returns when the next read index request is due, assuming a known leader and at most `limit` rounds in
-    /// flight.
+    /// Returns when the next read index request is due, assuming a known leader. At most `limit` rounds
+    /// (groups of reads that share a request) may be in flight.
     func nextRequest(limit: Int) -> Instant {
         var next = Instant.never
         for round in rounds { next = min(next, round.resendAt) }
@@ -51,7 +51,8 @@ struct PendingReads: Sendable {
         waiting.append(read)
     }
 
-    /// Starts a round for all waiting reads and returns its token.
+    /// Groups all waiting reads into a round that shares one read index request, and returns the request's
+    /// token.
     mutating func startRound(resendAt: Instant) -> UInt64 {
         lastToken += 1
         rounds.append(Round(tokens: [lastToken], reads: waiting, resendAt: resendAt))
@@ -59,7 +60,7 @@ struct PendingReads: Sendable {
         return lastToken
     }
 
-    /// Returns a new token for a round whose retry is due, if there is one.
+    /// Returns a new token for retrying an overdue read index request, or nil if none is overdue.
     mutating func renewRound(at now: Instant, resendAt: Instant) -> UInt64? {
         guard let slot = rounds.firstIndex(where: { $0.resendAt <= now }) else { return nil }
         lastToken += 1
@@ -68,19 +69,20 @@ struct PendingReads: Sendable {
         return lastToken
     }
 
-    /// Schedules a retry of all rounds in flight, no later than `instant`, because they may be lost.
+    /// Schedules a retry of all read index requests in flight, no later than `instant`, because they may have
+    /// been lost.
     mutating func resend(at instant: Instant) {
         for slot in rounds.indices { rounds[slot].resendAt = min(rounds[slot].resendAt, instant) }
     }
 
-    /// Completes the round with this token and returns its reads.
+    /// Completes the read index request with this token and returns the reads that waited for it.
     mutating func endRound(_ token: UInt64) -> [Pending]? {
         guard let slot = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return nil }
         return rounds.remove(at: slot).reads
     }
 
-    /// Handles a failed read index request. If its round has no other request in flight, the round's reads
-    /// are retried at `instant` or later. They wait for a leader until `leaderDeadline`.
+    /// Handles a failed read index request. If no other request is in flight for the same reads, they are
+    /// retried at `instant` or later, and wait for a leader until `leaderDeadline`.
     mutating func failRound(_ token: UInt64, retryAt instant: Instant, until leaderDeadline: Instant) {
         guard let slot = rounds.firstIndex(where: { $0.tokens.contains(token) }) else { return }
         rounds[slot].tokens.removeAll { $0 == token }
@@ -137,7 +139,8 @@ extension Replica {
     /// overdue requests.
     mutating func startReadRound(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard raft.leader != nil else { return }
-        // A leader needs no retry: its round ends, at the latest, when it steps down.
+        // A leader never retries, because its read index request is local: it either succeeds or fails when
+        // the leader steps down.
         let resendAt =
             raft.role == .leader ? Instant.never : now + max(limits.readRetry, .milliseconds(1))
         while let token = reads.renewRound(at: now, resendAt: resendAt) {
@@ -150,7 +153,7 @@ extension Replica {
         stepRaft(.read(token: token), at: now, into: &effects)
     }
 
-    /// Handles the leader's confirmation that it was still leader when the round began.
+    /// Handles a successful read index request. Its reads may be served once `index` is applied.
     mutating func finishRound(_ token: UInt64, at index: LogIndex, into effects: inout [ReplicaEffect]) {
         leaderCommit = max(leaderCommit, index)
         guard let ready = reads.endRound(token) else { return }

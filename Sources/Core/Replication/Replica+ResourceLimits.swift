@@ -6,25 +6,27 @@ package import Store
 // which must behave identically on nodes with different resources.
 
 extension Replica {
-    /// The bytes of writes that may still be accepted, and the schedule for freeing old revisions.
+    /// The remaining memory budget for writes, and the schedule for freeing old revisions.
     struct WriteAllowance: Sendable {
         /// The bytes of writes that may be accepted until the caller checks memory again.
         var bytes = Int.max
-        /// The bytes that may be accepted for writes that finish work in progress. Such writes continue when
-        /// `bytes` is exhausted.
+        /// A separate byte budget for writes that finish work already in progress. Such writes are accepted
+        /// even when `bytes` is exhausted.
         var reserve = Int.max
         /// When expired revisions are next freed; never if there are none.
         var freeAt = Instant.never
     }
 
-    /// Marks storage as degraded if another node would be a better leader.
+    /// Tells Raft whether storage is degraded: the disk has stalled, or is low on space while another member
+    /// could take over.
     mutating func updateStorageDegraded(at now: Instant, into effects: inout [ReplicaEffect]) {
         var isDegraded = isStalled || isShortOfSpace && !areOthersShortOfSpace
         if isPlanted(.fullDiskLeads) { isDegraded = false }
         stepRaft(.storageDegraded(isDegraded), at: now, into: &effects)
     }
 
-    /// Whether an operation exceeds the remaining allowance. If it fits, its size is deducted.
+    /// Whether an operation must be rejected for lack of memory or disk space. If not, its size is deducted
+    /// from the write budget.
     mutating func exceedsAllowance(for operation: Store.Operation) -> Bool {
         guard rejectsWrites || allowance.bytes < .max else { return false }
         if isPlanted(.writesWithoutMemory), !rejectsWrites { return false }
@@ -33,8 +35,8 @@ extension Replica {
         return !consumeAllowance(operation.storedBytes)
     }
 
-    /// Whether a command forwarded by another node exceeds the remaining allowance. If it fits, its size is
-    /// deducted.
+    /// Whether a command forwarded by another node must be rejected for lack of memory or disk space. If not,
+    /// its size is deducted from the write budget.
     mutating func exceedsAllowance(forEncoded payload: [UInt8]) -> Bool {
         guard rejectsWrites || allowance.bytes < .max else { return false }
         if isPlanted(.takesForwardsWithoutMemory), !rejectsWrites { return false }
@@ -51,7 +53,7 @@ extension Replica {
         return false
     }
 
-    /// Sets the byte allowance, until the next call, for writes that finish work in progress.
+    /// Sets the byte budget, until the next call, for writes that finish work already in progress.
     public mutating func allowReserve(bytes: Int) { allowance.reserve = bytes }
 
     /// The memory that the state, the entry cache and pending writes use.
@@ -68,13 +70,15 @@ extension Replica {
         return true
     }
 
-    /// Whether this node may propose its own commands.
+    /// Whether this node is a leader that has applied an entry of its term and is not transferring
+    /// leadership, so that it may propose internal commands.
     private var isActiveLeader: Bool {
         raft.role == .leader && keyspace.appliedTerm == raft.term && raft.transferTarget == nil
     }
 
-    /// On the leader, frees expired revisions when there are no writes. Applying any command frees a few old
-    /// changes, so the leader proposes many no-op commands (compactions to revision zero).
+    /// On the leader, frees expired revisions when there are no client writes. Each applied command frees a
+    /// few old key versions as a side effect, so the leader proposes many no-op commands (compactions to
+    /// revision zero).
     mutating func driveFreeing(at now: Instant, wall: WallTime) {
         guard allowance.freeAt <= now else { return }
         allowance.freeAt = now + limits.freeingInterval
@@ -94,7 +98,8 @@ extension Replica {
         }
     }
 
-    /// Drops the state to free memory for a snapshot, which must be loaded before any other event.
+    /// Drops the in-memory state to make room for a snapshot. The caller must load the snapshot before
+    /// delivering any other event.
     public mutating func dropState() { keyspace = Keyspace(limits: keyspace.limits) }
 
     /// Releases all memory. The replica is unusable afterwards.

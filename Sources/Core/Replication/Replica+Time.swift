@@ -2,16 +2,17 @@ import Consensus
 public import Primitives
 import Store
 
-// The log's time is the wall-clock time recorded in log entries. It follows the leader's clock forward and is
-// paused while that clock is behind. Without correction, a clock that was briefly ahead would delay
-// everything scheduled by wall-clock time until real time caught up.
+// Each log entry records a wall-clock time. That time follows the leader's clock forward, and pauses while
+// the clock is behind it. If a clock was briefly ahead, everything scheduled by wall-clock time would stall
+// until real time caught up, so the leader sets the recorded time back.
 
 extension Replica {
-    /// The milliseconds by which the time recorded in the log may be ahead of the leader's clock. Each
-    /// trusted clock may differ by a second from the majority.
+    /// How many milliseconds the time recorded in the log may be ahead of the leader's clock without being
+    /// corrected. This allows for clock skew: each trusted clock may be a second away from the majority.
     public static let tolerance: Int64 = 3_000
-    /// A clock set back by more than this many milliseconds is trusted only after a delay. Time zone errors
-    /// are smaller, but a clock without a battery may have been reset.
+    /// If the leader's clock is behind the time recorded in the log by more than this many milliseconds, it
+    /// is trusted only after a delay. The limit exceeds any time zone error, so a larger gap suggests a reset
+    /// hardware clock.
     public static let maxClockError: Int64 = 26 * 3_600_000
     /// How long a clock that is behind by more than ``maxClockError`` must stay behind before it is trusted.
     private static let confirmationDelay = Instant.TimeAmount.seconds(60)

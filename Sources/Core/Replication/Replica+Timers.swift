@@ -5,29 +5,30 @@ import Store
 // The leader decides by its monotonic clock that a replicated timer has expired, and records that in the log
 // with its term. A new leader uses the earlier of two deadlines, neither of which is too early:
 //
-// - Its own, measured from when it applied the entry that armed the timer. That was after the commit, and so
-//   after the client sent the request. Every renewal arms a new timer. After a restart or a snapshot, the
-//   timer restarts from the recorded remaining time, or in full if the entry is replayed. Both only delay it.
-// - The recorded remaining time, counted from when the new leader takes over. It was at least the remaining
-//   time on the leader that recorded it, and time has passed since.
+// - Its own deadline, measured from when it applied the entry that started the timer, which is after the
+//   client sent the request. A renewal starts a new timer. After a restart or a snapshot, the timer resumes
+//   from the remaining time recorded in the log, or restarts in full if its entry is replayed. Both can only
+//   delay expiry.
+// - The remaining time that an earlier leader recorded in the log, counted from the takeover. The real
+//   remaining time has only decreased since it was recorded.
 //
-// By induction over leaders, no deadline is early if the clocks run at the same rate. If they don't, the
-// error is at most that of the fastest clock, because each leader measures only part of the time. So no
-// safety margin is needed. A leader that has not restarted since the timer was armed is late only by the
-// entry's replication delay, however many leaders came before it.
+// By induction over leaders, no timer expires early if the clocks run at the same rate. Otherwise the error
+// is at most that of the fastest clock, because each leader measures only part of the time, so no safety
+// margin is added. A leader that has not restarted since the timer started is late only by the entry's
+// replication delay, however many leaders came before it.
 
 extension Replica {
     /// The scheduling state of the replicated timers.
     struct Timing: Sendable {
         var queue = TimerQueue()
-        /// The term in which this leader has applied the recorded remaining times; nil while it may not fire
-        /// timers.
+        /// The term in which this leader adopted the timers' remaining times from the log; nil while it may
+        /// not fire timers.
         var term: Term?
         /// The timers whose firing is proposed but not yet applied.
         var firing: Set<UInt64> = []
         /// The earliest time at which more timers are fired while an earlier firing is not yet applied.
         var retryAt = Instant.zero
-        /// The earliest time at which remaining times are recorded again.
+        /// The earliest time at which the leader next writes the timers' remaining times to the log.
         var nextRecording = Instant.zero
         /// The timers for absolute wall-clock times.
         var dates = WallClockTimers()
@@ -36,7 +37,8 @@ extension Replica {
         var aheadSince: Instant?
         /// The earliest time of the next proposal to set back the time recorded in the log.
         var nextTurnBack = Instant.zero
-        /// The initial offset of the wall clock. Used only by a planted bug.
+        /// The wall clock's initial offset from the monotonic clock. Used only by a bug that test builds
+        /// inject.
         var wallAhead: Int64?
     }
 
@@ -55,7 +57,8 @@ extension Replica {
             queue.arm(number, at: deadline, duration: .milliseconds(Int(duration)), now: now)
         }
         timing.queue = queue
-        // No time was measured while this node was down, and all nodes may have been down.
+        // Also track each timer's wall-clock deadline. Monotonic time does not count downtime, and the whole
+        // cluster may have been down.
         keyspace.coordination.forEachDeadline { number, time in
             timing.dates.insert(number, time, isExact: false)
         }
@@ -86,9 +89,11 @@ extension Replica {
         }
     }
 
-    /// On the leader, proposes to fire expired timers and to record the remaining time of long ones.
+    /// On the leader, proposes to fire expired timers, and to record the remaining time of long timers in the
+    /// log for future leaders.
     mutating func driveTimers(at now: Instant, wall: WallTime) {
-        // All renewals from earlier terms must be applied first.
+        // Fire timers only after an entry of this term is applied, so that all renewals from earlier terms
+        // have taken effect.
         guard raft.role == .leader, keyspace.appliedTerm == raft.term, raft.transferTarget == nil else {
             timing.term = nil
             return
@@ -110,7 +115,8 @@ extension Replica {
             if isPlanted(.firesOnlyOnce) { dueAgainAt = .never }
             var numbers = timing.queue.takeDue(at: now, limit: limits.timersPerFiring, retryAt: dueAgainAt)
             numbers.removeAll { number in
-                // The clock was ahead when the timer was armed, or was set back since.
+                // Postpone a timer whose wall-clock time has not come yet. The clock was ahead when the timer
+                // was started, or has been set back since.
                 guard let wait = timing.dates.wait(of: number, at: wall) else { return false }
                 timing.queue.postpone(number, to: now + wait)
                 return true
@@ -123,7 +129,8 @@ extension Replica {
         }
         if timing.nextRecording <= now, timing.queue.nextRecording() <= now {
             let left = timing.queue.takeRecordings(at: now, limit: limits.timersPerRecording)
-            // Record the rest after a short delay, because applying all at once would block other requests.
+            // If more timers need recording than fit in one entry, record the rest after a short delay.
+            // Applying them all at once would block other requests.
             let isAll = left.count < limits.timersPerRecording
             timing.nextRecording = now + (isAll ? .seconds(1) : limits.recordingInterval)
             let remaining = left.map { left in
@@ -149,7 +156,7 @@ extension Replica {
     /// Schedules the next timer check. Called after this loop iteration's entries are applied.
     mutating func scheduleTimerCheck(at now: Instant, wall: WallTime) {
         guard timing.term != nil else {
-            // A leader that has just applied the first entry of its term begins at once.
+            // A leader that has just applied the first entry of its term checks its timers at once.
             let isReady = raft.role == .leader && keyspace.appliedTerm == raft.term
             nextTimer =
                 isReady && raft.transferTarget == nil && timing.queue.count > 0 ? now : .never

@@ -3,8 +3,8 @@ import Primitives
 import Store
 
 extension Replica {
-    /// Whether the state has users, or an unapplied entry may create the first one. The commit index on disk
-    /// can lag, so a restarted node may have applied such an entry before it stopped.
+    /// Whether the state has users, or an unapplied log entry may create the first user. Unapplied entries
+    /// count because the commit index on disk can lag: the node may have applied them before it restarted.
     public var mayHaveUsers: Bool {
         if keyspace.access.isBootstrapped { return true }
         var index = keyspace.appliedIndex.next

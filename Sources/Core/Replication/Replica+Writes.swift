@@ -28,19 +28,19 @@ struct PendingWrites: Sendable {
         var expiry: Instant { isInNoLog ? min(deadline, leaderDeadline) : deadline }
     }
 
-    /// The pending writes by request ID. Sort before iterating if the order affects any effect, to stay
-    /// deterministic.
+    /// The pending writes by request ID. Dictionary order is random, so sort the keys wherever the order
+    /// affects the output.
     private(set) var byRequest: [RequestID: Pending] = [:]
     private(set) var bytes = 0
-    /// The number of internal writes.
+    /// The number of pending writes that the node itself issued, rather than a client.
     private var internalCount = 0
     /// The writes not yet sent, in order of arrival.
     var waiting: [RequestID] = []
     /// The writes to forward at the end of this loop iteration, in order of arrival.
     var toForward: [RequestID] = []
-    /// The earliest time of the next submission after the leader was unreachable.
+    /// The earliest time to send writes again after the leader was unreachable.
     var retryAt = Instant.zero
-    /// A lower bound on the earliest expiry.
+    /// No pending write times out before this time. It may be earlier than the actual first timeout.
     private(set) var earliestDeadline = Instant.never
 
     /// The number of writes from clients.
@@ -81,8 +81,8 @@ struct PendingWrites: Sendable {
         waiting.append(id)
     }
 
-    /// Marks a write as rejected by its term's leader. It waits for an entry of a later term to be applied,
-    /// until `leaderDeadline`.
+    /// Marks a write as rejected by the leader that it was sent to. The write is resent once an entry of a
+    /// later term is applied, unless `leaderDeadline` passes first.
     mutating func markRejected(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.sentTerm != nil else { return }
         pending.isRejected = true
@@ -91,8 +91,8 @@ struct PendingWrites: Sendable {
         byRequest[id] = pending
     }
 
-    /// Records that one attempt was lost. The report may be late and refer to any attempt, so the write is
-    /// requeued only when all attempts have failed.
+    /// Records that one attempt to forward a write did not reach the leader. The report may be late and refer
+    /// to any attempt, so the write is requeued only when all attempts have failed.
     mutating func recordLost(_ id: RequestID, until leaderDeadline: Instant) {
         guard var pending = byRequest[id], pending.openAttempts > 0 else { return }
         pending.openAttempts -= 1
@@ -100,7 +100,7 @@ struct PendingWrites: Sendable {
         if pending.openAttempts == 0 { markUnsent(id, until: leaderDeadline) }
     }
 
-    /// Records that one attempt was rejected.
+    /// Records that the leader rejected one attempt to submit this write.
     mutating func recordRejected(_ id: RequestID) { byRequest[id]?.openAttempts -= 1 }
 
     /// Returns the writes sent in a term before `term`, in a deterministic order.
@@ -142,7 +142,8 @@ extension Replica {
         if isAhead(of: wall) { operation = operation.withRelativeStart(from: wall) }
         if keyspace.agreedLevel < .contentTypes { operation = operation.withoutContentTypes }
         if isPlanted(.checksFencesWhenAsked), case .fenced(let fences, let inner) = operation {
-            // Replace a stale fence's token with one that never matches.
+            // Injected test bug: check fencing tokens on arrival, and replace each stale token with one that
+            // never matches.
             let checked = fences.map { fence in
                 let isHeld = keyspace.isHeld(fence.lock, token: fence.token)
                 return isHeld ? fence : Fence(fence.lock, token: 0)
@@ -160,8 +161,8 @@ extension Replica {
             as: write.requestID)
     }
 
-    /// Whether this node is a leader that is low on disk space, with no successor about to take over.
-    /// Otherwise writes wait for a leader or are forwarded.
+    /// Whether this node rejects writes because it is a leader that is low on disk space, with no successor
+    /// about to take over. On any other node, writes are accepted, forwarded or wait for a leader.
     public var rejectsWrites: Bool {
         isShortOfSpace && raft.role == .leader && (raft.transferTarget == nil || raft.isLastResort)
     }
@@ -198,8 +199,8 @@ extension Replica {
     mutating func propose(at now: Instant, into effects: inout [ReplicaEffect]) {
         defer { proposeMembers(at: now, into: &effects) }
         guard !proposals.isEmpty else { return }
-        // A node can't start and win an election within one loop iteration, because its own vote counts only
-        // once it is durable.
+        // A leader's queued proposals all belong to its current term. A node can't start and win an election
+        // within one event loop iteration, because its own vote counts only once it is durable.
         assert(raft.role != .leader || proposals.allSatisfy { $0.term == raft.term })
         stepRaft(
             .propose(proposals.map { Proposal(kind: .command, payload: $0.payload) }), at: now, into: &effects
@@ -207,7 +208,8 @@ extension Replica {
         proposals.removeAll(keepingCapacity: true)
     }
 
-    /// Proposes the configuration separately, so that its rejection does not affect the writes.
+    /// Proposes the pending membership change separately from client writes, so that its rejection does not
+    /// reject the writes too.
     private mutating func proposeMembers(at now: Instant, into effects: inout [ReplicaEffect]) {
         guard let next = nextConfiguration else { return }
         nextConfiguration = nil
@@ -275,7 +277,7 @@ extension Replica {
         }
     }
 
-    /// Handles the leader's rejection of forwarded writes.
+    /// Handles the leader's rejection of writes that this node forwarded.
     mutating func handle(
         _ rejection: ForwardRejection, from peer: NodeID, at now: Instant, into effects: inout [ReplicaEffect]
     ) {
@@ -313,7 +315,8 @@ extension Replica {
             if let last = responses.last, last.peer == origin, last.refusal.term == proposal.term {
                 responses[responses.count - 1].refusal.requests.append(proposal.requestID)
             } else {
-                // Use the sender's term, because this node's may have advanced.
+                // Reject with the term that the forwarding node specified, because this node's term may have
+                // advanced since.
                 let rejection = ForwardRejection(
                     term: proposal.term, reason: isOverloaded ? .overloaded : .notLeader,
                     requests: [proposal.requestID])

@@ -6,9 +6,9 @@ public import Store
 
 /// One node's replica of the cluster's state.
 ///
-/// In each loop iteration (a turn) the caller steps every pending event, then calls
-/// ``endTurn(at:wall:into:)`` once. A turn's writes share one disk write and one message per peer, and its
-/// reads share one round.
+/// In each event loop iteration (a turn) the caller steps every pending event, then calls
+/// ``endTurn(at:wall:into:)`` once. The iteration's writes share one disk write and one message per peer, and
+/// its reads share one read index request.
 public struct Replica: Sendable {
     /// A replica's limits and timeouts.
     public struct Limits: Sendable {
@@ -24,11 +24,11 @@ public struct Replica: Sendable {
         public var forwardBytes = 1 << 20
         /// The maximum number of entries applied per loop iteration.
         public var appliesPerTurn = 8_192
-        /// A command that changes more keys than this is deferred to the start of the next loop iteration.
-        /// This is also the number of deferred changes added to the revision history at a time.
+        /// A command that changes more keys than this is deferred to the start of the next event loop
+        /// iteration. Its changes are then added to the revision history in chunks of this size.
         public var changesPerTurn = 4_096
-        /// The interval between two additions of deferred changes to the revision history. It leaves most of
-        /// the time for other work.
+        /// The pause between two chunks when a large command's changes are added to the revision history. It
+        /// leaves most of the time for other work.
         public var historyInterval = Instant.TimeAmount.milliseconds(4)
         /// A checkpoint is due when the log written since the last one is larger than both this number of
         /// bytes and the stored data.
@@ -39,34 +39,37 @@ public struct Replica: Sendable {
         public var readRetry = Instant.TimeAmount.milliseconds(300)
         /// The delay before retrying after the leader was unreachable.
         public var backOff = Instant.TimeAmount.milliseconds(5)
-        /// The maximum number of read rounds in flight. Later reads share the next round.
+        /// The maximum number of read index requests in flight, not counting retries. Further reads wait and
+        /// share the next request.
         public var readRounds = 4
-        /// The maximum number of timers fired by one command.
+        /// The maximum number of expired timers that one log entry fires.
         public var timersPerFiring = 64
         /// The maximum number of timers whose remaining time is recorded in one entry.
         public var timersPerRecording = 128
         /// The delay between log entries that record timers' remaining times, when one entry can't hold them
         /// all. It limits this work to a few percent of the node's time.
         public var recordingInterval = Instant.TimeAmount.milliseconds(25)
-        /// The time after which a timer is fired again if its firing was not applied.
+        /// How long the leader waits for the entry that fires a timer to be applied before it proposes the
+        /// firing again.
         public var timerRetry = Instant.TimeAmount.seconds(1)
         /// A joining node is promoted to voter once it lags by at most this many committed entries.
         public var joiningLag: UInt64 = 1_000
-        /// The format level assumed without a log entry, for simulations in which all nodes run the same
-        /// build.
+        /// The format level (feature version) assumed before the log records one. Used by simulations in
+        /// which all nodes run the same build.
         public var minLevel = FormatLevel.first
-        /// The number of no-op commands proposed together to free expired revisions. Each frees four changes.
+        /// The number of no-op commands proposed together to free expired revisions. Applying one command
+        /// frees four old key versions.
         public var freeingCommands = 1_024
         /// The interval between two proposals of commands that free expired revisions. It leaves most of the
         /// node's time for other work.
         public var freeingInterval = Instant.TimeAmount.milliseconds(10)
-        /// How long the leader waits for client writes to free expired revisions before it proposes no-op
-        /// commands to do so.
+        /// Client writes free expired revisions as a side effect. After this delay the leader frees the
+        /// remaining ones by proposing no-op commands.
         public var freeingDelay = Instant.TimeAmount.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
         public var digestInterval: Instant.TimeAmount? = .seconds(5)
 
-        /// The documented defaults.
+        /// Creates the default limits.
         public init() {}
     }
 
@@ -76,17 +79,18 @@ public struct Replica: Sendable {
     public internal(set) var keyspace: Keyspace
     /// The limits and timeouts.
     public let limits: Limits
-    /// Whether the disk is nearly full. The node then leads only if no other does, and rejects writes that
-    /// consume space.
+    /// Whether the disk is nearly full. The node then leads only if no other node does, and as leader rejects
+    /// writes that consume space.
     public internal(set) var isShortOfSpace = false
     /// Whether so many peers are also low on space that a leadership transfer would not help.
     var areOthersShortOfSpace = false
     /// Whether the disk has been unresponsive for a long time. The node then leads only if no other does.
     public internal(set) var isStalled = false
-    /// The last time at which this node had applied everything that its leader reported as committed. The
-    /// real staleness may be greater by the message delay plus an election timeout, because a deposed leader
-    /// may not notice for that long. Nil until a leader has confirmed the state since startup, because the
-    /// age of the data on disk is unknown.
+    /// The last time at which this node had applied everything that its leader reported as committed. Nil
+    /// until that first happens after startup.
+    ///
+    /// The state may be staler than this by a message delay plus an election timeout, because a deposed
+    /// leader can take that long to notice.
     public internal(set) var currentAsOf: Instant?
     /// The newest durable checkpoint.
     public internal(set) var checkpoint: SnapshotReference
@@ -102,9 +106,9 @@ public struct Replica: Sendable {
     var nextConfiguration: Configuration?
     var raftEffects: [Consensus.Effect] = []
     var appliedTerm: Term
-    /// The index of an entry that is not applied until the next loop iteration.
+    /// The index of a large entry whose application is deferred to the next event loop iteration.
     var deferredIndex: LogIndex?
-    /// The index at which to freeze a copy of the state.
+    /// The log index at which to take an immutable copy of the state, for the consistency check.
     var freezeAt: LogIndex?
     var isCheckpointing = false
     /// Whether a checkpoint is due regardless of the log's size, for example because the newest one is
@@ -116,14 +120,15 @@ public struct Replica: Sendable {
     /// Whether a message from the leader arrived in this loop iteration.
     var hadLeaderContact = false
     var nextSweep = Instant.never
-    /// When to add the next deferred changes to the revision history.
+    /// When to add the next chunk of a large command's changes to the revision history.
     var nextHistory = Instant.zero
     var timing = Timing()
     /// When the timers are next checked.
     var nextTimer = Instant.never
     var allowance = WriteAllowance()
     var historyProposal = HistoryProposal()
-    /// A per-process random number, from which the history ID is taken if the cluster has none yet.
+    /// A per-process random number, from which the history ID (the cluster's random identity) is taken if the
+    /// cluster has none yet.
     public var entropy: UInt64 = 0
 
     /// A proposal queued in this loop iteration, and its origin.
@@ -207,7 +212,8 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .checkpointWritten(let reference, let firstIndex):
             isCheckpointing = false
-            // A snapshot of the leader that was installed meanwhile may be newer.
+            // Keep the newer checkpoint: a snapshot from the leader may have been installed while this one
+            // was being written.
             if reference.position.index > checkpoint.position.index { checkpoint = reference }
             stepRaft(.compacted(reference, firstIndex: firstIndex), at: now, into: &effects)
         case .checkpointFailed:
@@ -266,8 +272,8 @@ public struct Replica: Sendable {
         performRaftEffects(at: now, into: &effects)
         applyCommitted(at: now, into: &effects)
         if lacksIdentity, keyspace.history.id != nil {
-            // Write the commit index now rather than with the next entry, so that the history ID is applied
-            // again after a restart.
+            // The history ID (the cluster's random identity) was just applied. Write the commit index to disk
+            // now, so that a restart replays that entry.
             raft.persistCommit()
             raft.flush(at: now, into: &raftEffects)
             performRaftEffects(at: now, into: &effects)
@@ -309,13 +315,13 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        case .digest: break  // The node handles these.
+        case .digest: break  // `Node` handles consistency check messages itself.
         }
     }
 
     /// Converts Raft's effects into the replica's.
     private mutating func performRaftEffects(at now: Instant, into effects: inout [ReplicaEffect]) {
-        // Indexing is safe, because performing an effect does not change the list.
+        // The indices stay valid, because performing an effect does not modify `raftEffects`.
         for position in raftEffects.indices {
             switch raftEffects[position] {
             case .persist(let persist):

@@ -8,7 +8,7 @@ public struct Write: Sendable {
     public var token: UInt64
     /// The unique ID under which the outcome can be looked up.
     public var requestID: RequestID
-    /// The change.
+    /// The operation to apply to the store.
     public var operation: Store.Operation
     /// The idempotency key, by which a retry is recognised.
     public var idempotencyKey: IdempotencyKey?
@@ -38,21 +38,22 @@ public struct Write: Sendable {
     }
 }
 
-/// An input to a ``Replica``. The case with a keyspace is indirect, because a keyspace is large and events
-/// are copied often.
+/// An input to a ``Replica``. `snapshotLoaded` is indirect, because its keyspace is large and events are
+/// copied often.
 public enum ReplicaEvent: Sendable {
     /// The replica's deadline has passed.
     case timeout
-    /// A message from a peer. Raft messages may be duplicated, but forwarded writes and their rejections must
-    /// not be, because each copy of a write is proposed.
+    /// A message from a peer. Raft messages may be duplicated. The caller must filter out duplicates of
+    /// forwarded writes and their rejections, or a write could be proposed twice.
     case received(PeerMessage, from: NodeID)
     /// A client's write.
     case write(Write)
     /// A client's linearizable read, which must see every write acknowledged before now.
     case read(token: UInt64, deadline: Instant)
-    /// Everything up to this ``Consensus/Persist`` is on disk.
+    /// All disk writes (``Consensus/Persist``) up to this sequence number are durable.
     case persisted(sequence: UInt64)
-    /// A batch with these forwarded writes definitely did not reach the peer. Report each batch only once.
+    /// The request that forwarded these writes definitely did not reach the peer. Report each such request
+    /// only once.
     case undelivered([RequestID])
     /// Nothing can be sent to this peer at the moment.
     case peerUnreachable(NodeID)
@@ -71,11 +72,13 @@ public enum ReplicaEvent: Sendable {
     indirect case snapshotLoaded(Keyspace, SnapshotReference)
     /// A snapshot from the leader could not be fetched.
     case snapshotFailed(SnapshotReference)
-    /// Whether the disk has no free space beyond the reserve.
+    /// Whether the disk is too full for a new log segment, so that only reserved space remains.
     case storage(isShortOfSpace: Bool)
-    /// Whether, as far as the caller knows, no other leader could accept writes that consume disk space.
+    /// Whether the other members are also known to be low on disk space, so that a leadership transfer would
+    /// not help.
     case othersShortOfSpace(Bool)
-    /// The bytes of space-consuming writes that may be accepted until the next such event.
+    /// Sets the memory budget: how many bytes of writes that add data may be accepted until the next `memory`
+    /// event.
     case memory(available: Int)
     /// The disk is low on space, and a checkpoint would shorten the log.
     case checkpointRequested
@@ -111,29 +114,31 @@ public enum ReplicaEffect: Sendable {
     case rejected(token: UInt64, RequestID, WriteRejection)
     /// A request that had to wait, such as for a lock, has completed. Emitted on every node.
     case settled(RequestID, Outcome)
-    /// The resource with this row changed, so its waiters should check again.
+    /// The coordination resource stored under this row key has changed, so requests that wait on it should
+    /// check again.
     case changed(RowKey)
     /// A command changed the state of a lease or of a lock request.
     case stepped(CoordinationTransition)
-    /// A snapshot replaced the state, so all waiters must check again.
+    /// A snapshot replaced the state, so all waiting requests must check their conditions again.
     case replaced
     /// The read may be served from the keyspace now.
     case readable(token: UInt64)
     /// The read can't be served in time.
     case readRejected(token: UInt64, ReadRejection)
-    /// Write a checkpoint of this frozen keyspace.
+    /// Write a checkpoint of this immutable copy of the state.
     indirect case checkpoint(Keyspace, SnapshotReference)
     /// The state at the index passed to ``Replica/freeze(at:into:)``.
     indirect case frozen(Keyspace)
     /// Fetch this snapshot from that node.
     case fetchSnapshot(SnapshotReference, from: NodeID)
-    /// A broadcast to all nodes, each of which delivers it in log order.
+    /// A client's broadcast message was applied. Every node delivers such messages in log order.
     case announced(RequestID, Announcement)
-    /// A logged message is no longer in any inbox.
+    /// A message stored in the replicated log is no longer in any recipient's inbox.
     case messageEnded(UInt64, wasTaken: Bool)
     /// A message for this node's inbox.
     case deliver(InboxMessage)
-    /// A traced write was forwarded by that node, and rejected if there is a reason. Used for logging.
+    /// For logging: the given node forwarded a write that has a trace context. The reason is set if this node
+    /// rejected the write.
     case traced(RequestID, TraceContext, from: NodeID, ForwardRejection.Reason?)
     /// A leadership transfer has ended.
     case transferEnded(target: NodeID?, TransferOutcome)

@@ -1,23 +1,24 @@
 public import Primitives
 
-/// The running timers of the replicated state, by this node's monotonic clock.
+/// The running timers of the replicated state, measured by this node's monotonic clock.
 ///
-/// Every replica tracks them, so that a new leader knows how long each has run. A timer is armed when its
+/// Every replica tracks them, so that a new leader knows how long each has run. A timer starts when its log
 /// entry is applied, which is after the client sent the request, so it never expires earlier than the client
 /// expects.
 public struct TimerQueue: Sendable {
     private struct Running: Sendable {
         var deadline: Instant
         var duration: Instant.TimeAmount
-        /// When to record the remaining time next.
+        /// When the timer's remaining time should next be written to the log.
         var recordAt: Instant
     }
 
     /// The running timers by number. Never iterated, so that hash order can't influence effects.
     private var running: [UInt64: Running] = [:]
-    /// The timers' deadlines. An entry is stale unless it equals its timer's deadline.
+    /// The timers' deadlines. A heap entry is stale if its time no longer equals the deadline in `running`.
     private var due = TimerHeap<UInt64>()
-    /// When to record the timers' remaining times, with stale entries as in `due`.
+    /// When each timer's remaining time should next be written to the log. A heap entry is stale if its time
+    /// no longer equals the timer's `recordAt`.
     private var recordings = TimerHeap<UInt64>()
 
     /// Creates an empty queue.
@@ -35,7 +36,7 @@ public struct TimerQueue: Sendable {
         return due.first?.at ?? .never
     }
 
-    /// Returns when a remaining time is next due to be recorded.
+    /// Returns the earliest time at which a timer's remaining time should be written to the log.
     mutating func nextRecording() -> Instant {
         while let first = recordings.first, running[first.id]?.recordAt != first.at {
             recordings.removeFirst()
@@ -54,7 +55,8 @@ public struct TimerQueue: Sendable {
     /// Cancels a timer.
     mutating func disarm(_ number: UInt64) {
         running[number] = nil
-        // Extended and cancelled timers leave stale entries.
+        // Extended and cancelled timers leave stale heap entries, so rebuild the heaps when there are too
+        // many.
         if entryCount > 4 * running.count + 1_024 { rebuild() }
     }
 
@@ -88,7 +90,7 @@ public struct TimerQueue: Sendable {
         return numbers
     }
 
-    /// Returns up to `limit` timers whose remaining time should be recorded now.
+    /// Returns up to `limit` timers whose remaining time should be written to the log now.
     mutating func takeRecordings(at now: Instant, limit: Int) -> [(number: UInt64, left: Instant.TimeAmount)]
     {
         var left: [(UInt64, Instant.TimeAmount)] = []
@@ -115,8 +117,9 @@ public struct TimerQueue: Sendable {
         }
     }
 
-    /// Returns the interval for recording a timer's remaining time, which bounds how much a restarted leader
-    /// may extend it. A timer that is renewed on time is recorded once or twice between renewals.
+    /// Returns how often a timer's remaining time is written to the log. A restarted leader resumes from the
+    /// last recorded value, so this interval bounds how late the timer can expire. A timer that is renewed on
+    /// time is recorded once or twice between renewals.
     private static func recordingInterval(of duration: Instant.TimeAmount) -> Instant.TimeAmount {
         let fifth = Instant.TimeAmount.milliseconds(Int(duration.milliseconds / 5))
         return min(max(fifth, .seconds(1)), .seconds(60))

@@ -2,18 +2,20 @@ import Primitives
 
 /// Timers for absolute wall-clock times, such as a task that may be claimed from noon on.
 ///
-/// A timer's delay is computed from the time recorded in the log when the timer is armed. That time may be
-/// wrong, and no time is measured while all nodes are down, so the leader also checks its own wall clock.
+/// A timer is converted to a delay when it starts, using the time recorded in the log. That time may be
+/// wrong, and the delay does not count cluster downtime, so the leader also checks its own wall clock.
 struct WallClockTimers: Sendable {
     private struct Date {
         var time: WallTime
-        /// Whether a client requested this exact time. False for a timer loaded from saved state, because it
-        /// may have been a relative delay, which must not be extended.
+        /// Whether a client requested this exact wall-clock time, so that the timer must wait for it. False
+        /// for a timer loaded from saved state, because the client may have requested a relative delay, which
+        /// must not be extended.
         var isExact: Bool
     }
 
     private var dates: [UInt64: Date] = [:]
-    /// Ordered by milliseconds since 1970. An entry is stale unless it equals its timer's time.
+    /// The timers, ordered by wall-clock time. A heap entry is stale if its time no longer equals the one in
+    /// `dates`.
     private var heap = TimerHeap<UInt64>()
 
     private static func heapKey(_ time: WallTime) -> Instant {
@@ -28,7 +30,8 @@ struct WallClockTimers: Sendable {
     mutating func remove(_ number: UInt64) {
         dates[number] = nil
         dropStale()
-        // Timers cancelled long before their time leave stale entries.
+        // Timers cancelled long before they are due leave stale heap entries, so rebuild the heap when there
+        // are too many.
         guard heap.count > 4 * dates.count + 1_024 else { return }
         let entries = heap.entries
         heap = TimerHeap<UInt64>()
@@ -46,14 +49,15 @@ struct WallClockTimers: Sendable {
         return numbers
     }
 
-    /// Returns how much longer an expired timer must wait for its wall-clock time, or nil if it need not.
+    /// For a timer whose delay has elapsed, returns the time left until its requested wall-clock time, or nil
+    /// if it may fire now.
     func wait(of number: UInt64, at wall: WallTime) -> Instant.TimeAmount? {
         guard let date = dates[number], date.isExact, date.time > wall else { return nil }
         return .milliseconds(Int(date.time.milliseconds - wall.milliseconds))
     }
 
-    /// Returns the delay until the next check, or nil if there are no timers. It is at most a second, because
-    /// the clock may be set.
+    /// Returns the delay until the next check, or nil if there are no timers. The delay is at most a second,
+    /// because the wall clock can jump.
     func nextWait(at wall: WallTime) -> Instant.TimeAmount? {
         heap.first.map { min(max($0.at - Self.heapKey(wall), .zero), .seconds(1)) }
     }

@@ -8,23 +8,24 @@ struct Batch {
     let sequence: UInt64
     /// The size of the segment's file.
     let capacity: Int
-    /// The end of the log when the segment was begun.
+    /// The log's last position when this segment was started.
     let base: LogPosition
     /// Whether the segment has no file yet, in which case `bytes` starts with its header.
     private(set) var isNew: Bool
     /// The file offset of `bytes`. Everything before it is durable.
     private(set) var offset: Int
-    /// The checksum of the last record.
+    /// The checksum of the last record, which the next record stores to form a chain.
     private(set) var chain: UInt32
     private(set) var bytes: [UInt8] = []
     private let seed: UInt32
     private let group: UInt64
-    /// The offset in `bytes` of the last record, until the batch is closed.
+    /// The offset in `bytes` of the last record; nil once the batch is closed.
     private var last: Int?
 
     private static let zeros = [UInt8](repeating: 0, count: 8)
 
-    /// Continues a segment that is on disk up to `offset`, a multiple of 512.
+    /// Creates a batch that appends to an existing segment, which is durable up to `offset`, a multiple of
+    /// 512.
     init(
         sequence: UInt64, capacity: Int, base: LogPosition, identity: DirectoryIdentity, offset: Int,
         chain: UInt32
@@ -95,7 +96,8 @@ struct Batch {
         chain = checked
     }
 
-    /// Marks the last record as the end of its batch and pads the sector. Idempotent.
+    /// Marks the last record as the end of this disk write, and pads the bytes to a sector boundary.
+    /// Idempotent.
     mutating func close() {
         guard let start = last else { return }
         last = nil
@@ -106,7 +108,7 @@ struct Batch {
         bytes.append(contentsOf: repeatElement(0, count: padding))
     }
 
-    /// Records that the bytes are durable, so that the next batch follows them.
+    /// Records that the buffered bytes are durable, so that new records are placed after them in the file.
     mutating func becameDurable() {
         precondition(last == nil)
         isNew = false

@@ -1,5 +1,5 @@
 // Checkpoint files are written under a temporary name, synced and renamed, so that a file with a checkpoint's
-// name is always complete. The store defines their contents and checksums.
+// name is always complete. The `Store` module defines their contents and checksums.
 
 public import Consensus
 import Primitives
@@ -18,7 +18,7 @@ public struct Checkpoint: Sendable, Hashable {
     }
 }
 
-/// The checkpoints of one group, in their own directory.
+/// The checkpoints of one Raft group, in their own directory.
 public struct CheckpointStore<D: Disk> {
     /// The path of the directory.
     public let directory: String
@@ -35,9 +35,9 @@ public struct CheckpointStore<D: Disk> {
         self.retainedCount = retainedCount
     }
 
-    /// Removes temporary files left by a crash and syncs the directory. A killed process may have renamed a
-    /// checkpoint without that sync, and a power failure could still undo the rename. Call it only when
-    /// nothing is being written.
+    /// Removes temporary files left by a crash. Also syncs the directory, because a killed process may have
+    /// renamed a checkpoint without syncing, and a power failure could still undo that rename. Call it only
+    /// when nothing is being written.
     public func removeLeftovers() throws(DiskError) {
         for name in try disk.list(directory).sorted() where name.hasSuffix(".tmp") {
             try disk.remove(directory + "/" + name)
@@ -45,7 +45,8 @@ public struct CheckpointStore<D: Disk> {
         try disk.syncDirectory(directory)
     }
 
-    /// Removes all checkpoints. Only for a data directory that has no identity yet.
+    /// Removes all checkpoints. Use it only on an uninitialised data directory, which has no identity file
+    /// yet.
     public func removeAll() throws(DiskError) {
         for checkpoint in try list() { try remove(checkpoint.position) }
     }
@@ -108,7 +109,7 @@ public struct CheckpointStore<D: Disk> {
 
 extension CheckpointStore: Sendable where D: Sendable {}
 
-/// The source of a checkpoint. Each has its own temporary file.
+/// The source of a checkpoint. Each source has its own temporary file.
 public enum CheckpointOrigin: String, Sendable {
     /// This node's own state.
     case own
@@ -118,8 +119,8 @@ public enum CheckpointOrigin: String, Sendable {
 
 /// Writes a checkpoint, which exists only after ``finish()``.
 public struct CheckpointWriter<D: Disk>: ~Copyable {
-    /// The bytes written between two writebacks. This keeps the final sync short, and keeps the log's syncs
-    /// from queueing behind a large one.
+    /// The number of bytes after which writeback to disk is started. Frequent writebacks keep the final sync
+    /// short, and keep the log's syncs from queueing behind a large flush.
     public static var syncBytes: Int { 512 << 10 }
 
     /// The last entry that the checkpoint covers.
@@ -159,7 +160,7 @@ public struct CheckpointWriter<D: Disk>: ~Copyable {
         return Checkpoint(position: position, bytes: bytes)
     }
 
-    /// Adds a chunk, or finishes if there is none.
+    /// Appends `chunk`, or finishes the checkpoint if `chunk` is nil.
     private mutating func attempt(_ chunk: [UInt8]?) throws(DiskError) {
         precondition(isOpen, "the checkpoint writer was used after it was closed")
         if let failure { throw failure }
@@ -224,7 +225,7 @@ public struct CheckpointReader<D: Disk>: ~Copyable {
     }
 }
 
-/// The position in the name of a checkpoint's file; nil if it isn't one.
+/// Returns the log position encoded in a checkpoint's file name, or nil if `name` is not such a name.
 private func checkpointPosition(inName name: String) -> LogPosition? {
     guard name.utf8.count == 44, name.hasSuffix(".checkpoint") else { return nil }
     let parts = name.dropLast(11).split(separator: "-", omittingEmptySubsequences: false)

@@ -76,8 +76,9 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         }
         let level = known?.level ?? .first
         guard level <= .newest else { throw .tooNew(path: path, level: level) }
-        // A killed process may have renamed the file without syncing the directory. If a power failure later
-        // undid the rename, the log would be removed as the leftover of an unfinished initialization.
+        // Sync the directory, because a killed process may have renamed the identity file without syncing. If
+        // a power failure later undid that rename, the log would be deleted as the leftover of an unfinished
+        // initialization.
         if known != nil { try Self.makeNamesDurable(in: path, on: disk) }
         self.disk = disk
         self.path = path
@@ -154,8 +155,8 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         self.identity = identity
     }
 
-    /// Records that the log and the checkpoints may contain formats of this level. The directory may be open,
-    /// and is unchanged if this fails.
+    /// Records in the identity file that the log and checkpoints may contain data of this format level. It
+    /// may be called while the directory is open. On failure the directory is unchanged.
     public static func raiseLevel(
         to level: FormatLevel, in path: String, on disk: D
     ) throws(DataDirectoryError) {
@@ -173,10 +174,12 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         }
     }
 
-    /// Turns a directory whose log is empty back into an uninitialised one. It must not be open.
+    /// Turns a data directory whose log is empty back into an uninitialised directory. The directory must not
+    /// be open.
     public static func disown(_ path: String, on disk: D) throws(DataDirectoryError) {
         do throws(DiskError) {
-            // While the temporary identity file exists, the log counts as a leftover.
+            // Rename the identity file to its temporary name, which makes the next initialization treat the
+            // log files as leftovers.
             try disk.rename(path + "/identity", to: path + "/identity.tmp")
             try disk.syncDirectory(path)
         } catch {
@@ -186,8 +189,8 @@ public struct DataDirectory<D: Disk>: ~Copyable {
 
     private var temporaryPath: String { path + "/identity.tmp" }
 
-    /// Creates the subdirectories. Returns the log files left by an unfinished attempt, or nil if there is a
-    /// real log.
+    /// Creates the subdirectories. Returns the log files left by an unfinished initialization, or nil if the
+    /// directory holds a real log.
     private func prepareForIdentity() throws(DiskError) -> [String]? {
         try syncParent()
         try disk.createDirectory(logDirectory)
@@ -198,8 +201,8 @@ public struct DataDirectory<D: Disk>: ~Copyable {
         return names.filter { name in [".log", ".tmp", ".spare"].contains { name.hasSuffix($0) } }
     }
 
-    /// Makes the directory itself durable. If this process can't read the parent, it did not create the
-    /// directory, so no sync is needed.
+    /// Syncs the parent directory, so that the data directory's own entry is durable. Skips the sync if the
+    /// parent is unreadable, because then this process did not create the data directory.
     private func syncParent() throws(DiskError) {
         let name = path.lastIndex(of: "/")
         let parent = name.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
@@ -240,8 +243,8 @@ public struct DataDirectory<D: Disk>: ~Copyable {
     }
 }
 
-/// Holds the directory's lock until it is deallocated. A class, because the struct that owns it may be
-/// partially consumed.
+/// Holds the directory's file lock and releases it in `deinit`. It is a class, because a noncopyable struct
+/// with its own `deinit` can't be partially consumed.
 private final class DirectoryLock<D: Disk> {
     private let file: DiskFile
     private let disk: D

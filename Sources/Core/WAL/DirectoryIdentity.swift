@@ -9,7 +9,8 @@ public struct DirectoryIdentity: Sendable, Equatable {
     public var nodeName: String
     /// The consensus group.
     public var group: GroupID
-    /// A random number that clients never see, so that a payload can't be mistaken for a log record.
+    /// A random number, hidden from clients, that seeds the log's record checksums. It keeps a client's
+    /// payload from being mistaken for a log record during recovery.
     public var salt: UInt32
 
     /// Creates an identity.

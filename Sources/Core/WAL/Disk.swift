@@ -117,7 +117,7 @@ public struct DiskError: Error, Sendable, Equatable, CustomStringConvertible {
         operation != .sync && (code == Self.noSpaceLeft || code == Self.quotaExceeded)
     }
 
-    /// As in `write /data/log/0000000000000001.log: no space left (error 28)`.
+    /// The error as text, such as `write /data/log/0000000000000001.log: no space left (error 28)`.
     public var description: String {
         let names: [Int32: String] = [
             1: "not permitted", 2: "no such file", 5: "input/output error", 11: "locked by another process",

@@ -10,8 +10,8 @@ enum IdentityFile {
         (1...255).contains(name.utf8.count) && name.utf8.allSatisfy { $0 >= 32 && $0 != 127 }
     }
 
-    /// A directory above the first format level uses format 2, so that an older release rejects it instead of
-    /// skipping entries that it does not understand.
+    /// Encodes the identity file. Above the first format level the file is marked `format 2`, so that an
+    /// older release refuses the directory instead of skipping log entries that it can't read.
     static func render(_ identity: DirectoryIdentity, level: FormatLevel = .first) -> [UInt8] {
         let format = level == .first ? "format 1" : "format 2\nlevel \(level)"
         let text = """

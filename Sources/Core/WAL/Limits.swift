@@ -2,11 +2,12 @@
 public struct Limits: Sendable, Equatable {
     /// The size of a segment file, in bytes: a multiple of 512, at least 4 KiB, at most 1 GiB.
     public var segmentBytes: Int
-    /// The maximum number of recycled segments kept as spares. The rest are removed.
+    /// The maximum number of compacted segment files kept for reuse (spares). The rest are removed.
     public var spareSegments: Int
     /// The number of zero bytes that ``WriteAheadLog/prepareSpare()`` writes per call.
     public var spareSliceBytes: Int
-    /// The distance in bytes between entries of the sparse index, which bounds how much a read scans.
+    /// The distance in bytes between the points of the log's sparse offset index. It bounds how far a read
+    /// must scan to find an entry.
     public var markSpacing: Int
     /// The size of one file read, in bytes.
     public var readBytes: Int

@@ -5,7 +5,8 @@ import Primitives
 
 /// The entries' terms, the hard state, and a sparse index of the entries' locations.
 struct LogMetadata {
-    /// An index entry: a location from which entries can be read sequentially.
+    /// A point in the sparse index: the file location of one log entry, from which later entries can be read
+    /// sequentially.
     struct Mark: Equatable {
         /// The index of the log entry at this location.
         var index: LogIndex
@@ -13,16 +14,17 @@ struct LogMetadata {
         var sequence: UInt64
         /// Where the entry's record starts in the segment.
         var offset: Int
-        /// The checksum of the record before.
+        /// The checksum of the preceding record, needed to verify the record at `offset`.
         var chain: UInt32
     }
 
     /// The terms of the entries, which also define the log's bounds.
     var terms: LogTerms
-    /// The newest hard state; nil before there was one.
+    /// The newest hard state; nil if the log has none yet.
     var hardState: HardState?
-    /// The sparse index, ascending by log index and location. The entries between two marks are consecutive
-    /// in one segment, except for hard state and restart records.
+    /// The sparse index, ascending by log index and file location. The log entries between two marks are
+    /// stored consecutively in one segment, with only hard state records and process restart records between
+    /// them.
     private(set) var marks: [Mark] = []
     private var bytesSinceMark = 0
 

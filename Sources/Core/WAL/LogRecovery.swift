@@ -29,7 +29,7 @@ struct LogRecovery<D: Disk> {
     private(set) var names: [String] = []
     /// The live segments, oldest first.
     private(set) var segments: [Segment] = []
-    /// Segments made obsolete by a later reset.
+    /// Segments that are obsolete because a snapshot later reset the log.
     private(set) var obsolete: [Segment] = []
     private(set) var metadata = LogMetadata(after: .origin)
     private(set) var configurations: [IndexedConfiguration] = []
@@ -39,8 +39,9 @@ struct LogRecovery<D: Disk> {
     /// Where the newest segment's records end, and the last one's checksum.
     private(set) var end = 0
     private(set) var chain: UInt32 = 0
-    /// Whether an entry overwrote entries of removed segments, which means that a compaction was interrupted.
-    /// This segment is then skipped too, and the log begins in a later one.
+    /// Whether an entry in this segment overwrites entries of segments that are already removed, which shows
+    /// that a compaction was interrupted. If so, recovery skips this segment too, and the log begins in a
+    /// later one.
     private var isCompactionInterrupted = false
     private var headers: [(header: SegmentHeader, checksum: UInt32)] = []
 
@@ -106,7 +107,8 @@ struct LogRecovery<D: Disk> {
         }
     }
 
-    /// Sets aside the segments before the latest reset, and checks that the others have no gap.
+    /// Moves the segments before the latest snapshot reset to `obsolete`, and checks that the remaining
+    /// segments have no gap.
     private mutating func dropObsolete() throws(WALError) {
         let first = headers.lastIndex { $0.header.isReset } ?? 0
         obsolete = Array(segments[..<first])

@@ -13,7 +13,8 @@ struct RecordHeader: Equatable {
     static let byteCount = 48
     private static let endsBatchFlag: UInt8 = 1
 
-    /// The checksum of the other fields, and so indirectly of the body. The next record refers to it.
+    /// The checksum of the other header fields, which include the body's checksum. The next record stores it
+    /// in `previous`.
     var checksum: UInt32 = 0
     var bodyChecksum: UInt32
     /// The checksum of the record before.
@@ -35,7 +36,7 @@ struct RecordHeader: Equatable {
     /// Bytes of a record whose payload has `payload` bytes.
     static func recordBytes(payload: Int) -> Int { byteCount + aligned(payload, to: 8) }
 
-    /// The six words of the header, with the checksum computed from `seed`.
+    /// Returns the header encoded as six 64-bit words, and its checksum computed from `seed`.
     func words(seed: UInt32) -> (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64, checksum: UInt32) {
         let flags = endsBatch ? Self.endsBatchFlag : 0
         let third =
@@ -51,9 +52,9 @@ struct RecordHeader: Equatable {
         return (first, words.1, words.2, words.3, words.4, words.5, checksum)
     }
 
-    /// Decodes a header, or returns nil unless its checksum is valid.
+    /// Decodes a record header, or returns nil unless its checksum is valid.
     ///
-    /// Most offsets tried don't contain one, so the cheapest checks come first.
+    /// Recovery probes many offsets that hold no header, so the cheapest checks come first.
     init?(_ bytes: [UInt8], at offset: Int, seed: UInt32) {
         precondition(offset >= 0 && offset + Self.byteCount <= bytes.count)
         guard let kind = Kind(rawValue: bytes[offset + 20]), bytes[offset + 23] == 0,

@@ -1,4 +1,5 @@
-// Manages the files in the log directory: turns spare files into segments and recycles segments as spares.
+// Manages the files in the log directory. A new segment is made from a preallocated (spare) file, and a
+// compacted segment is recycled as a spare.
 
 import Consensus
 import Primitives
@@ -9,13 +10,13 @@ struct Segment {
     let file: DiskFile
     /// The file's length.
     let size: Int
-    /// The end of the log when the segment was begun.
+    /// The log's last position when this segment was started.
     let base: LogPosition
 }
 
 /// Creates, names and recycles segment files.
 struct SegmentDirectory<D: Disk> {
-    /// A spare that is being prepared.
+    /// A spare segment file that is being preallocated.
     struct Preparing {
         var file: DiskFile
         var written = 0
@@ -42,13 +43,13 @@ struct SegmentDirectory<D: Disk> {
         guard name.utf8.count == 16 + suffix.utf8.count, name.hasSuffix(suffix),
             name.utf8.prefix(16).allSatisfy({ (48...57).contains($0) || (97...102).contains($0) })
         else { return nil }
-        // No segment or spare is ever given a number of 2^62 or more.
+        // Reject numbers of 2^62 or more, because no real log file has one.
         return UInt64(name.prefix(16), radix: 16).flatMap { $0 < 1 << 62 ? $0 : nil }
     }
 
     func path(_ name: String) -> String { directory + "/" + name }
 
-    /// Removes temporary files left by a crash and collects the spares.
+    /// Removes temporary files left by a crash, and collects the preallocated (spare) segment files.
     mutating func cleanUp(_ names: [String]) throws(DiskError) {
         for name in names.sorted() {
             if name.hasSuffix(".tmp") {
@@ -107,7 +108,8 @@ struct SegmentDirectory<D: Disk> {
         }
     }
 
-    /// Turns an unneeded segment into a spare, or removes it. The caller must then sync the directory.
+    /// Keeps an unneeded segment's file for reuse as a spare, or removes it. The caller must then sync the
+    /// directory.
     mutating func recycle(_ segment: Segment) throws(DiskError) {
         disk.close(segment.file)
         if segment.size == limits.segmentBytes && spares.count < limits.spareSegments {
@@ -124,7 +126,8 @@ struct SegmentDirectory<D: Disk> {
         try disk.remove(segment.file.path)
     }
 
-    /// Writes the next slice of a spare's zeros; true when the spare is ready.
+    /// Writes the next chunk of zeros to preallocate a spare segment file. Returns true when the file is
+    /// ready.
     mutating func prepareSlice() throws(DiskError) -> Bool {
         if !spares.isEmpty {
             try abandonPreparing()
@@ -162,7 +165,7 @@ struct SegmentDirectory<D: Disk> {
         preparing = Preparing(file: file)
     }
 
-    /// Discards a partly prepared spare and frees its space.
+    /// Discards a partly preallocated spare segment file and frees its space.
     mutating func abandonPreparing() throws(DiskError) {
         guard let work = preparing else { return }
         preparing = nil

@@ -5,7 +5,8 @@ import Primitives
 
 /// The header of one segment.
 struct SegmentHeader: Equatable {
-    /// One sector, the smallest unit that a disk writes. Batches are aligned to it.
+    /// The header's size: one disk sector, the smallest unit that a disk writes. Each write to the log is
+    /// aligned to this size.
     static let byteCount = 512
     static let version: UInt32 = 1
     private static let magic = Array("PARLEYWL".utf8)
@@ -15,7 +16,7 @@ struct SegmentHeader: Equatable {
     var cluster: ClusterID
     var node: NodeID
     var group: GroupID
-    /// The end of the log when the segment was begun.
+    /// The log's last position when this segment was started.
     var base: LogPosition
     /// Whether the log restarts after `base`, which makes all older segments obsolete.
     var isReset: Bool
@@ -26,7 +27,8 @@ struct SegmentHeader: Equatable {
     /// The size with which the file was created; 0 if an older release wrote it.
     var capacity = 0
 
-    /// The header's bytes and their checksum, which the first record refers to.
+    /// Returns the header's bytes and their checksum. The segment's first record stores that checksum to
+    /// start the checksum chain.
     func encode() -> (bytes: [UInt8], checksum: UInt32) {
         var writer = ByteWriter(capacity: Self.byteCount)
         writer.raw(Self.magic)

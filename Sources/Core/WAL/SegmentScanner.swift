@@ -1,11 +1,12 @@
-// Reads records: from files during recovery, and from files and pending batches for slow followers.
+// Reads log records: from segment files during recovery, and from files or unsynced write buffers for slow
+// followers.
 
 import Primitives
 
 /// A sliding read buffer over a file.
 struct FileWindow {
     private let file: DiskFile?
-    /// Where reading ends.
+    /// The offset at which the readable data ends.
     let size: Int
     private(set) var bytes: [UInt8]
     private var start: Int
@@ -20,7 +21,7 @@ struct FileWindow {
         count = 0
     }
 
-    /// Creates a window over a pending batch only.
+    /// Creates a window over the in-memory bytes of records that are not written yet, instead of over a file.
     init(pending batch: Batch) {
         file = nil
         size = batch.end
@@ -29,7 +30,7 @@ struct FileWindow {
         count = batch.bytes.count
     }
 
-    /// Whether this is a window over a pending batch.
+    /// Whether the window reads unwritten records from memory instead of from a file.
     var isPending: Bool { file == nil }
 
     /// Returns the position in `bytes` of the `wanted` bytes at file offset `offset`, reading them if needed.
@@ -51,16 +52,16 @@ struct FileWindow {
 /// A valid record.
 struct FoundRecord {
     var header: RecordHeader
-    /// Where it starts in the file.
+    /// The record's offset in the file.
     var offset: Int
-    /// Where its payload starts in the window.
+    /// The payload's offset in the `FileWindow` buffer.
     var payload: Int
     /// The checksum of the record before.
     var chain: UInt32
 }
 
-/// Iterates over the records of one segment. Not generic over the disk, which avoids a metadata lookup per
-/// record.
+/// Iterates over the records of one segment. The type is not generic over `Disk`, which avoids a Swift type
+/// metadata lookup per record.
 struct SegmentScanner {
     let sequence: UInt64
     var window: FileWindow
@@ -89,7 +90,8 @@ struct SegmentScanner {
     /// The next record, or nil where the records end.
     mutating func next(on disk: some Disk) throws(DiskError) -> FoundRecord? {
         if let found = try candidate(at: offset, on: disk) { return accept(found) }
-        // If the log was truncated here, a restart record is in the next sector.
+        // If an earlier recovery found the end of the log here, it continued with a restart record at the
+        // next sector boundary. Look for that record.
         let sector = aligned(offset, to: SegmentHeader.byteCount)
         guard sector > offset, let found = try candidate(at: sector, on: disk), found.header.kind == .restart
         else {
@@ -130,9 +132,9 @@ struct SegmentScanner {
         return position.map { RecordHeader(window.bytes, at: $0, seed: seed) != nil } ?? false
     }
 
-    /// Searches past the last valid record for a record header which shows that the unreadable data had been
-    /// synced, and returns that header's offset. Headers from the same unsynced write prove nothing and are
-    /// ignored.
+    /// Distinguishes corruption from a torn tail. Searches past the last valid record for a later header
+    /// which shows that the unreadable data had been synced, and returns that header's offset. Headers from
+    /// the same unsynced write prove nothing and are ignored.
     mutating func proofOfLoss(on disk: some Disk) throws(DiskError) -> Int? {
         let end = offset
         var position = aligned(end + 1, to: 8)

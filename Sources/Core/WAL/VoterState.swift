@@ -3,7 +3,8 @@
 
 public import Primitives
 
-/// A member and disk with which a cluster was bootstrapped.
+/// One of the cluster's initial members, and the ID of the disk that it had when the cluster was
+/// bootstrapped.
 public struct BootstrapDisk: Sendable, Equatable {
     /// The member.
     public var node: NodeID
@@ -21,7 +22,8 @@ public struct BootstrapDisk: Sendable, Equatable {
 public struct VoterState: Sendable, Equatable {
     /// The disk ID, which distinguishes this directory from all others that the node has had.
     public var disk: UInt64
-    /// Whether the directory contains every vote and entry that the node ever acknowledged.
+    /// Whether the node may vote. True if the directory holds every vote that the node cast and every entry
+    /// that it acknowledged.
     public var hasVote: Bool
     /// The disks with which the cluster was bootstrapped; empty if unknown.
     public var bootstrapDisks: [BootstrapDisk]
@@ -68,7 +70,8 @@ extension VoterState {
 }
 
 extension VoterState {
-    /// The read limit, which fits one line for each of the maximum number of members.
+    /// The maximum size of the voter state file. It allows one line per member in the largest possible
+    /// cluster.
     private static let maximumBytes = 64 << 10
 
     private static func path(in directory: String) -> String { directory + "/standing" }

@@ -28,8 +28,8 @@ extension WriteAheadLog {
         spareWasRecycled()
     }
 
-    /// Whether the log still contains the entry that precedes this segment, so that older segments can be
-    /// removed.
+    /// Whether the log still contains the entry just before the segment at `position`. Only then can the
+    /// older segments be removed.
     private func containsBase(of position: Int) -> Bool {
         let base = segments[position].base.index
         guard base > metadata.terms.base.index, let mark = metadata.mark(before: base) else { return true }

@@ -73,7 +73,7 @@ extension WriteAheadLog {
         if let batch = pendingBatch(mark.sequence), mark.offset >= batch.offset {
             window = FileWindow(pending: batch)
         } else {
-            // Segments are numbered without gaps.
+            // Segments are numbered without gaps, so the difference in sequence numbers is the array index.
             let segment = segments[Int(mark.sequence - segments[0].sequence)]
             window = FileWindow(
                 segment.file, size: segment.size,

@@ -7,8 +7,9 @@ import Primitives
 public struct WriteAheadLog<D: Disk>: ~Copyable {
     /// The result of recovery when the log was opened.
     public let recovered: Recovered
-    /// Whether the disk is too full for a spare segment, so that client writes should be rejected. The rest
-    /// of the current segment is then reserved for Raft. ``prepareSpare()`` detects when space is free again.
+    /// Whether the disk is too full to preallocate the next segment, so that client writes should be
+    /// rejected. The rest of the current segment is then reserved for Raft. ``prepareSpare()`` detects when
+    /// space is free again.
     public private(set) var isShortOfSpace = false
 
     let identity: DirectoryIdentity
@@ -18,7 +19,7 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     var segments: [Segment]
     /// The unwritten records of segments that are now full, one batch per segment, oldest first.
     var unwritten: [Batch] = []
-    /// The batch that receives the next record.
+    /// The write buffer that receives the next record.
     var tail: Batch
     var metadata: LogMetadata
     private var isUsable = true
@@ -84,14 +85,15 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         recovered = recovery.recovered
     }
 
-    /// Returns the write buffer for the next record after recovery. It continues the newest segment after a
-    /// restart record, or starts a new segment if that record doesn't fit.
+    /// Returns the write buffer to use after recovery. It continues the newest segment with a restart record,
+    /// which marks where writing resumed, or starts a new segment if that record doesn't fit.
     private static func continuation(
         of recovery: LogRecovery<D>, identity: DirectoryIdentity, limits: Limits
     ) -> Batch {
         let newest = recovery.segments[recovery.segments.count - 1]
         let start = aligned(recovery.end, to: SegmentHeader.byteCount)
-        // Don't append to a truncated segment, or it would be detected as truncated at every start.
+        // If the segment's file was truncated, start a new segment. Otherwise every later startup would
+        // detect the same truncation again.
         guard start + RecordHeader.byteCount <= newest.size, !recovery.isTruncated else {
             return successor(
                 of: newest.sequence, end: recovery.end, chain: recovery.chain, metadata: recovery.metadata,
@@ -190,8 +192,8 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
         try segmentDirectory.disk.sync(file)
     }
 
-    /// Prepares one slice of a spare segment, so that appends never wait long. Call it when idle. Returns
-    /// whether more work remains.
+    /// Preallocates one chunk of the next segment file (the spare), so that appends never wait long for a new
+    /// segment. Call it when idle. Returns whether more work remains.
     ///
     /// If the disk is full, it returns false and sets ``isShortOfSpace``, and the next call starts over.
     public mutating func prepareSpare() throws(WALError) -> Bool {
@@ -259,5 +261,5 @@ public struct WriteAheadLog<D: Disk>: ~Copyable {
     }
 }
 
-/// The log contains only values, so it may be created on one thread and used on another.
+/// The log has no shared mutable state, so it may be created on one thread and used on another.
 extension WriteAheadLog: Sendable where D: Sendable {}

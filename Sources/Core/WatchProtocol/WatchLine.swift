@@ -1,7 +1,8 @@
 public import JSON
 
 extension WatchFormat {
-    /// Writes one JSON object and the terminator that this format requires. The caller writes any prefix.
+    /// Writes one JSON object of a watch stream, followed by this format's line terminator. The caller writes
+    /// anything that precedes the object.
     public func write(to json: inout JSONWriter, _ members: (inout JSONWriter) -> Void) {
         json.beginObject()
         members(&json)
@@ -11,7 +12,8 @@ extension WatchFormat {
     }
 }
 
-/// Returns a custom JSON object, framed as one event of a watch stream.
+/// Returns one watch stream event: a JSON object with the given members, framed as NDJSON or as a server-sent
+/// event.
 public func watchLine(
     _ event: String, _ format: WatchFormat, _ members: (inout JSONWriter) -> Void
 ) -> [UInt8] {

@@ -68,7 +68,7 @@ public struct WatchRequest: Sendable {
         case now
         /// At this revision.
         case from(Revision)
-        /// With the current items, followed by later changes.
+        /// With a snapshot of the current keys and values, followed by later changes.
         case snapshot
     }
 
@@ -80,7 +80,8 @@ public struct WatchRequest: Sendable {
     public var maxRevisions: Int?
     /// The time after which the stream ends, or nil for no limit.
     public var wait: Instant.TimeAmount?
-    /// The maximum interval between bookmarks. If nil, they are sent only when the stream is idle.
+    /// The maximum interval between bookmarks (progress notifications). If nil, bookmarks are sent only when
+    /// the stream is idle.
     public var bookmarkInterval: Instant.TimeAmount?
 
     /// Creates a request for an unlimited stream.

@@ -1,10 +1,12 @@
 import Primitives
 package import Store
 
-/// A set of key ranges that finds those containing a key. Insertion and removal take logarithmic time.
+/// A set of key ranges that can find the ranges containing a key. Insertion and removal take logarithmic
+/// time.
 ///
-/// A treap ordered by start, in which each node knows the greatest end in its subtree (Cormen et al.,
-/// "Introduction to Algorithms", section 17.3). Its shape depends only on the sequence of changes.
+/// It is a treap ordered by range start, in which each node knows the greatest range end in its subtree
+/// (Cormen et al., "Introduction to Algorithms", section 17.3). The tree's shape is deterministic: it depends
+/// only on the sequence of insertions and removals.
 package struct IntervalTree: Sendable {
     private struct Node: Sendable {
         var range: KeyRange
@@ -63,7 +65,7 @@ package struct IntervalTree: Sendable {
             : link(index, node.left, remove(range, from: node.right))
     }
 
-    /// Returns the subtrees of the ranges before `range` and of the others.
+    /// Splits a subtree in two: the ranges that sort before `range`, and the rest.
     private mutating func split(_ index: Int?, at range: KeyRange) -> (Int?, Int?) {
         guard let index else { return (nil, nil) }
         let node = nodes[index]

@@ -4,7 +4,7 @@ import Store
 
 /// An index from watched ranges to their watches.
 struct RangeIndex: Sendable {
-    /// One range of one watcher group.
+    /// One watched range of a group (the watch streams that share a filter).
     struct Watch: Hashable, Sendable {
         var group: UInt32
         /// The index of the range in the group's filter.
@@ -36,8 +36,8 @@ struct RangeIndex: Sendable {
         ranges.remove(range)
     }
 
-    /// Calls `body` with each watch whose range contains the key. The order depends only on the sequence of
-    /// insertions and removals.
+    /// Calls `body` with each watch whose range contains the key. The order is deterministic: it depends only
+    /// on the sequence of insertions and removals.
     func forEach(_ key: [UInt8], _ body: (Watch) -> Void) {
         if let watches = byKey[key] { watches.forEach(body) }
         ranges.forEach(containing: key) { byRange[$0]?.forEach(body) }

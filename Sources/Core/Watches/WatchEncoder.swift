@@ -21,8 +21,8 @@ struct Selection: Hashable, Sendable {
 }
 
 enum WatchEncoder {
-    /// Encodes changes of one revision, one line per matching range. Every line but the revision's last has
-    /// `more` set, so a client can tell when it has the whole revision.
+    /// Encodes changes of one revision, one line per matching watched range. All lines of a revision except
+    /// the last have `more` set, so that a client can tell when it has the whole revision.
     static func lines(
         _ selection: Selection, of revision: Revision, for filter: WatchFilter, in keyspace: Keyspace
     ) -> [UInt8] {
@@ -47,7 +47,8 @@ enum WatchEncoder {
         return output
     }
 
-    /// Encodes an empty final line for a revision, for when `more` was sent but no further change matched.
+    /// Encodes a line without changes that ends a revision. It is needed when the previous line had `more`
+    /// set but no further change matched.
     static func end(of revision: Revision, for filter: WatchFilter) -> [UInt8] {
         var output: [UInt8] = []
         line("change", id: revision, filter.format, to: &output) { json in
@@ -82,7 +83,7 @@ enum WatchEncoder {
         json.endObject()
     }
 
-    /// Encodes some of a stream's initial items.
+    /// Encodes part of the snapshot of current keys with which a stream starts.
     static func items(
         _ rows: [Row], at revision: Revision, of part: WatchRange, _ format: WatchFormat
     ) -> [UInt8] {
@@ -109,7 +110,7 @@ enum WatchEncoder {
         json.endObject()
     }
 
-    /// Encodes a bookmark, which says that everything up to a revision has been sent.
+    /// Encodes a bookmark: a progress notification that all changes up to `revision` have been sent.
     static func bookmark(
         _ revision: Revision, at wall: WallTime, _ format: WatchFormat, endsSnapshot: Bool = false
     ) -> [UInt8] {
@@ -122,7 +123,8 @@ enum WatchEncoder {
         return output
     }
 
-    /// Encodes the heartbeat of a stream that starts at a future revision and therefore has no bookmark yet.
+    /// Encodes the heartbeat of a stream that starts at a future revision. Other streams send a progress
+    /// bookmark instead, but this one has no progress to report yet.
     static func waiting(for revision: Revision, at wall: WallTime, _ format: WatchFormat) -> [UInt8] {
         guard format == .lines else { return Array(": hb\n\n".utf8) }
         var output: [UInt8] = []

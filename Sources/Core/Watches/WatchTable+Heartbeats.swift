@@ -50,7 +50,8 @@ extension WatchTable {
         into effects: inout [WatchEffect]
     ) {
         let format = filter(of: slot).format
-        // Reset the timers even if nothing can be sent now, so that the next attempt is an interval later.
+        // Restart the heartbeat interval even if nothing can be sent now, so that the next attempt comes a
+        // full interval later.
         defer {
             watchers[Int(slot)].lastSent = now
             watchers[Int(slot)].lastBookmark = now

@@ -5,7 +5,7 @@ public import Store
 public import WatchProtocol
 
 extension WatchTable {
-    /// Opens a stream that the owner identifies by `token`, which must be unique among open streams. The
+    /// Opens a stream. `token` is the caller's id for the stream and must be unique among open streams. The
     /// table must not be full.
     public mutating func add(
         _ token: UInt64, _ request: WatchRequest, in keyspace: Keyspace, at now: Instant, wall: WallTime,
@@ -30,7 +30,8 @@ extension WatchTable {
         let slot: UInt32
         if let used = free.popLast() {
             slot = used
-            // The new stream inherits the slot's entries in the queues and the timer wheel.
+            // The reused slot may still have entries in the queues and the timer wheel. The new stream takes
+            // them over, so that they are not added twice.
             watcher.isQueued = watchers[Int(slot)].isQueued
             watcher.isReportRequested = watchers[Int(slot)].isReportRequested
             watcher.scheduled = watchers[Int(slot)].scheduled
@@ -47,8 +48,8 @@ extension WatchTable {
             startCatchUp(slot, .snapshot)
         } else {
             join(slot)
-            // Send a bookmark, so that a browser that disconnects before the first change knows where to
-            // resume.
+            // Send the current position at once as a bookmark event, so that a browser that disconnects
+            // before the first change knows where to resume.
             if request.filter.format == .events, watcher.next <= keyspace.revision.next {
                 send(
                     WatchEncoder.bookmark(watcher.next.previous, at: wall, .events), to: slot, at: now,
@@ -63,7 +64,7 @@ extension WatchTable {
         if let slot = byToken[token] { remove(slot: slot) }
     }
 
-    /// The tokens of the open streams, in ascending order.
+    /// The caller-assigned ids (tokens) of the open streams, in ascending order.
     public var tokens: [UInt64] { byToken.keys.sorted() }
 
     /// Returns the format of an open stream, or nil if no stream has this token.
@@ -79,8 +80,8 @@ extension WatchTable {
         }
     }
 
-    /// Returns the streams whose unsent bytes the owner must pass to ``report(_:unsent:)`` before the next
-    /// step.
+    /// Returns the streams whose send buffer size the table needs to know. The caller must pass each size to
+    /// ``report(_:unsent:)`` before the next call of `step`.
     public mutating func takeReportRequests() -> [UInt64] {
         let slots = reportRequests
         reportRequests = []
@@ -90,8 +91,8 @@ extension WatchTable {
         }
     }
 
-    /// Records a stream's unsent bytes. Returns true if there are too many to continue. The stream is then
-    /// paused until the owner reports that its buffer has drained.
+    /// Records how many bytes are still in a stream's send buffer. Returns true if the buffer is too full.
+    /// The stream is then paused until the caller reports that the buffer has drained.
     public mutating func report(_ token: UInt64, unsent: Int) -> Bool {
         guard let slot = byToken[token] else { return false }
         watchers[Int(slot)].unsent = unsent
@@ -158,7 +159,8 @@ extension WatchTable {
 
     // MARK: Assigning streams to readers
 
-    /// Detaches a stream from the reader (shared or catch-up) that currently sends it changes.
+    /// Detaches a stream from its source of changes: the reader that all up-to-date streams share, or the
+    /// stream's own catch-up reader.
     private mutating func leave(_ slot: UInt32) {
         switch watchers[Int(slot)].state {
         case .free: break
@@ -171,7 +173,8 @@ extension WatchTable {
         }
     }
 
-    /// Attaches a detached stream to the reader that serves its next revision.
+    /// Attaches a stream to the right source of changes for its next revision: the shared reader, or a
+    /// catch-up reader of its own if the stream is behind.
     mutating func join(_ slot: UInt32) {
         let next = watchers[Int(slot)].next
         if next == frontier.next, !watchers[Int(slot)].isMidRevision {
@@ -208,8 +211,8 @@ extension WatchTable {
 
     // MARK: Sending
 
-    /// Like ``canSend(_:_:)``, but also records the size of a chunk that does not fit, so that the send is
-    /// not retried too early.
+    /// Returns whether a chunk of this size fits in the stream's send buffer. If not, records the size, so
+    /// that the send is not retried until there is enough space.
     mutating func checkCapacity(_ slot: UInt32, _ bytes: Int) -> Bool {
         let fits = canSend(slot, bytes)
         watchers[Int(slot)].blockedBytes = fits ? 0 : bytes
@@ -225,12 +228,13 @@ extension WatchTable {
     {
         effects.append(.send(watchers[Int(slot)].token, chunk))
         watchers[Int(slot)].lastSent = now
-        // Chunked encoding adds some framing (RFC 9112, section 7.1).
+        // Add 12 bytes for the framing of HTTP chunked encoding (RFC 9112, section 7.1).
         watchers[Int(slot)].unsent += chunk.count + 12
         if watchers[Int(slot)].unsent > unsentLimit / 2 { requestReport(for: slot) }
     }
 
-    /// Counts a completely sent revision. Returns false if the stream reached its limit and was removed.
+    /// Counts a fully sent revision against the stream's revision limit. Returns false if the stream reached
+    /// that limit and was removed.
     mutating func countSentRevision(to slot: UInt32, into effects: inout [WatchEffect]) -> Bool {
         guard watchers[Int(slot)].remainingRevisions != .max else { return true }
         watchers[Int(slot)].remainingRevisions -= 1

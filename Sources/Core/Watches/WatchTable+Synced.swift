@@ -1,12 +1,12 @@
-// The shared reader, which sends new changes to all synced streams.
+// The shared reader, which scans each new change once and sends it to all synced (up-to-date) watch streams.
 
 public import Primitives
 public import Store
 import WatchProtocol
 
 extension WatchTable {
-    /// Sends new changes, catch-up data and heartbeats to the streams. The limits bound the work of one call.
-    /// If more remains, ``deadline`` is ``Instant/zero``.
+    /// Sends new changes, catch-up data and heartbeats to the streams. One call does a bounded amount of
+    /// work. If work remains, ``deadline`` is ``Instant/zero``, which asks for another call at once.
     public mutating func step(
         _ keyspace: Keyspace, at now: Instant, wall: WallTime, into effects: inout [WatchEffect]
     ) {
@@ -68,8 +68,8 @@ extension WatchTable {
         }
     }
 
-    /// Skips a very large revision in the shared reader. Each stream that the revision may affect reads it
-    /// with its own catch-up reader instead.
+    /// Makes the shared reader skip a revision with very many changes. Each stream that the revision may
+    /// affect reads it gradually with its own catch-up reader instead.
     private mutating func deferLargeRevision(
         _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace
     ) {
@@ -90,9 +90,8 @@ extension WatchTable {
         startCatchUp(slot, .unsynced)
     }
 
-    /// Sends one revision to the synced streams that it matches. Once the count of sent chunks reaches
-    /// `limit`, the remaining streams are moved to catch-up readers, so that a large fan-out cannot delay the
-    /// shared reader.
+    /// Sends one revision to the matching up-to-date streams. After `limit` chunks in total, the remaining
+    /// streams move to catch-up readers, so that a large fan-out cannot delay the shared reader.
     private mutating func broadcast(
         _ indices: Range<Int>, of revision: Revision, in keyspace: Keyspace, upTo limit: UInt64,
         at now: Instant, into effects: inout [WatchEffect]
@@ -126,7 +125,8 @@ extension WatchTable {
         }
     }
 
-    /// Returns the groups with synced streams that match some of the changes, each with its matches.
+    /// Returns the groups (streams with the same filter) that are up to date and match some of these changes,
+    /// each with its matching changes.
     private func matchingGroups(
         _ indices: Range<Int>, in keyspace: Keyspace
     ) -> [(audience: UInt32, selection: Selection)] {
@@ -194,7 +194,7 @@ extension WatchTable {
     }
 }
 
-/// The inputs that determine the bytes of one revision's chunk.
+/// A cache key for an encoded chunk: everything that determines the bytes sent for one revision.
 private struct ChunkKey: Hashable {
     struct Part: Hashable {
         var id: String?

@@ -11,11 +11,11 @@ struct SnapshotReader: Sendable {
     let keyspace: Keyspace
     /// The index of the range that is being read.
     var part = 0
-    /// The last key sent from that range.
+    /// The last key sent from the range at index `part`.
     var last: [UInt8]?
 }
 
-/// The work that catch-up readers may still do in a step.
+/// The bytes and changes that catch-up readers may still process in the current call of `step`.
 private struct Budget {
     var bytes: Int
     var changes: Int
@@ -24,11 +24,11 @@ private struct Budget {
 
 /// The reason that a catch-up reader stopped sending.
 private enum SliceEnd {
-    /// The budget is spent, and more data remains.
+    /// The reader used up its work budget, and more data remains.
     case more
     /// The stream's send buffer is full, so the client must read some data first.
     case full
-    /// The stream moved to another reader, or has ended.
+    /// The stream has ended, or no longer needs this catch-up reader.
     case finished
 }
 
@@ -52,7 +52,8 @@ extension WatchTable {
             case .free, .synced, .ahead: end = .finished
             }
             budget.bytes -= before.bytes - slice.bytes
-            // Visiting a stream has a cost even if nothing is read.
+            // Charge one extra change per stream, so that visiting streams uses up the budget even when
+            // nothing is read.
             budget.changes -= before.changes - slice.changes + 1
             switch end {
             case .more: enqueue(slot)
@@ -163,7 +164,7 @@ extension WatchTable {
 
     /// A part of one revision, encoded for one stream.
     private struct Chunk {
-        /// Empty if no change up to `end` matches the stream.
+        /// The encoded changes. Empty if none of the examined changes matches the stream.
         var bytes: [UInt8]
         /// The index after the last change that was examined.
         var end: Int
@@ -205,8 +206,8 @@ extension WatchTable {
         return Chunk(bytes: bytes, end: end, isLast: isLast)
     }
 
-    /// Selects changes of one revision until a line is full or the scan limit is reached. Returns the index
-    /// at which it stopped.
+    /// Adds the matching changes of one revision to `selection`, until they fill one output line or the scan
+    /// limit is reached. Returns the index at which the scan stopped.
     private func select(
         _ indices: Range<Int>, _ filter: WatchFilter, _ keyspace: Keyspace, _ selection: inout Selection
     ) -> Int {

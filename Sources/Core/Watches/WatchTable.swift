@@ -10,36 +10,37 @@ public enum WatchEffect: Sendable, Equatable {
     case send(UInt64, [UInt8])
     /// End the stream, because it reached its limit or the node is shutting down.
     case end(UInt64)
-    /// End the stream with an error, because its next changes were compacted.
+    /// End the stream with an error, because the changes that it needs next were compacted.
     case compacted(UInt64, WatchFormat, compact: Revision, current: Revision)
 }
 
 /// All watches of one node, as a value without I/O or clocks.
 ///
-/// One shared reader scans the store's changes for all synced streams, which are those that are up to date. A
-/// stream that starts in the past, or whose client is slow, is unsynced. It has its own catch-up reader,
-/// which scans the same changes in bounded slices until it is synced. No events are queued: unsent changes
-/// stay in the store's history, and if they are compacted, the stream ends with an error.
+/// One shared reader scans the store's changes for all synced (up-to-date) streams. A stream that starts in
+/// the past, or whose client is slow, is unsynced: its own catch-up reader scans the changes a little at a
+/// time until the stream is synced. No events are queued. Unsent changes stay in the store's revision
+/// history, and if they are compacted, the stream ends with an error.
 ///
-/// Streams with equal filters form a group. Changes are matched and encoded once per group, and the encoding
-/// is shared between groups that select the same changes in the same format.
+/// Streams with equal filters form a group. Changes are matched and encoded once per group, and groups that
+/// select the same changes in the same format share the encoding.
 ///
-/// The owner calls ``step(_:at:wall:into:)`` whenever commands may have been applied, and at ``deadline``.
-/// Before each step, it reports the unsent bytes of every stream in ``takeReportRequests()``. A stalled
-/// stream costs nothing until the owner reports that its buffer has drained.
+/// The caller runs ``step(_:at:wall:into:)`` whenever commands may have been applied, and at ``deadline``.
+/// Before each step, it reports the send buffer size of every stream in ``takeReportRequests()``. A stalled
+/// stream costs nothing until the caller reports that its buffer has drained.
 public struct WatchTable: Sendable {
     /// Limits on streams, bytes, changes and time.
     public struct Limits: Sendable {
         /// The maximum number of streams per node.
         public var watchers = 20_000
-        /// The maximum number of unsent bytes buffered per stream. Further changes simply stay in the store's
-        /// history, so the buffer only needs to be large enough for an efficient socket write.
+        /// The maximum number of unsent bytes buffered per stream. Further changes stay in the store's
+        /// revision history, so the buffer only needs to be large enough for an efficient socket write.
         public var unsent = 32 << 10
         /// The budget for the unsent bytes of all streams, which is divided equally among them.
         public var totalUnsent = 256 << 20
         /// The lower bound of the per-stream limit on unsent bytes.
         public var minUnsent = 16 << 10
-        /// The maximum size of the keys and values in one line, unless it has only one change.
+        /// The maximum size in bytes of the keys and values in one output line. A line with a single change
+        /// may be larger.
         public var line = 256 << 10
         /// The maximum bytes that one catch-up reader sends per step.
         public var slice = 64 << 10
@@ -49,11 +50,11 @@ public struct WatchTable: Sendable {
         public var catchUpBytes = 512 << 10
         /// The maximum changes that all catch-up readers scan per step.
         public var catchUpChanges = 8192
-        /// The maximum changes that the shared reader scans per step. Larger revisions are left to catch-up
-        /// readers.
+        /// The maximum number of changes that the shared reader (for up-to-date streams) scans per call of
+        /// `step`. A revision with more changes is left to per-stream catch-up readers.
         public var sharedChanges = 4096
-        /// The maximum chunks that the shared reader sends per step. Further matching streams are left to
-        /// catch-up readers.
+        /// The maximum number of chunks that the shared reader (for up-to-date streams) sends per call of
+        /// `step`. Further matching streams move to their own catch-up readers.
         public var sharedChunks = 4096
         /// The size in bytes of the cache of encoded chunks for catch-up readers.
         public var chunkCache = 4 << 20
@@ -68,7 +69,8 @@ public struct WatchTable: Sendable {
     public struct Counters: Sendable, Equatable {
         /// The number of chunks with changes that were sent.
         public var chunks: UInt64 = 0
-        /// The number of chunks with changes that were encoded.
+        /// The number of chunks with changes that were encoded. One encoded chunk can be sent to many
+        /// streams.
         public var written: UInt64 = 0
         /// The number of times that a stream fell behind because its client was slow.
         public var fellBehind: UInt64 = 0
@@ -97,13 +99,13 @@ public struct WatchTable: Sendable {
     var index = RangeIndex()
     /// The last revision that was sent to the synced streams.
     var frontier = Revision.zero
-    /// Whether the shared reader stopped with changes remaining.
+    /// Whether the shared reader hit its work limit before it had sent all new changes.
     var isLate = false
     /// The streams that start at a future revision, keyed by that revision.
     var ahead: [Revision: [UInt32]] = [:]
     /// The streams whose catch-up readers can continue, in round-robin order.
     var queue = FIFO<UInt32>()
-    /// The streams whose unsent bytes the owner must report.
+    /// The streams for which the table has asked its caller how many bytes are still unsent.
     var reportRequests: [UInt32] = []
     var snapshots: [UInt32: SnapshotReader] = [:]
     var chunkCache = ChunkCache()
@@ -143,16 +145,18 @@ struct Watcher: Sendable {
         case ahead
         /// The stream is behind and has its own catch-up reader.
         case unsynced
-        /// The stream is receiving its initial items.
+        /// The stream is sending its initial snapshot of keys and values.
         case snapshot
     }
 
     var state = State.free
-    /// Whether part of the revision `next` has been sent, marked with `more`.
+    /// Whether only part of revision `next` has been sent, so that the client expects more lines for that
+    /// revision.
     var isMidRevision = false
     /// Whether the stream is in the catch-up queue.
     var isQueued = false
-    /// Whether the stream is in the list of report requests.
+    /// Whether the stream is in `reportRequests`, the list of streams whose send buffer size the table has
+    /// asked for.
     var isReportRequested = false
     /// Whether the table's owner will report when the stream's send buffer has drained. If so, the table need
     /// not request a report.
@@ -163,9 +167,9 @@ struct Watcher: Sendable {
     var next = Revision.zero
     /// The number of changes of revision `next` that have already been processed.
     var done = 0
-    /// An upper bound on the unsent bytes.
+    /// An upper bound on the bytes in the stream's send buffer.
     var unsent = 0
-    /// The size of the last chunk that did not fit, or zero if it did.
+    /// The size of the chunk that last did not fit in the send buffer, or zero if the last chunk fit.
     var blockedBytes = 0
     /// The number of revisions that may still be sent before the stream ends.
     var remainingRevisions = Int.max
@@ -190,8 +194,8 @@ struct WatcherGroup: Sendable {
     var count = 0
 }
 
-/// A cache of recently encoded chunks, for streams that reach the same revision slightly later. It drops the
-/// older half when it is full.
+/// A cache of recently encoded chunks, for streams that reach the same revision slightly later. When the
+/// cache is full, it drops its older half.
 struct ChunkCache: Sendable {
     struct Key: Hashable, Sendable {
         /// The serial number of the group.

@@ -21,13 +21,14 @@ public struct Envelope: Sendable, Equatable {
     public var batch: UInt64
     /// The sender's hybrid logical clock when the batch was sent, if included.
     public var clock: HybridTime?
-    /// The format level of the sender's cluster. Nodes that don't support it reject the batch.
+    /// The format level (feature version) of the sender's cluster. A node that doesn't support this level
+    /// rejects the batch.
     public var level = FormatLevel.first
     /// Identifies the bootstrap or restore that the sender's state descends from. Sent from format level 3
     /// on.
     public var history = HistoryStamp()
-    /// The history ID in the sender's log, if the sender is a leader or candidate and has not applied that
-    /// entry yet.
+    /// The history ID (the cluster's random identity) in the sender's log, if the sender is a leader or
+    /// candidate and has not applied that entry yet.
     public var unappliedHistoryID: HistoryID?
     /// The messages, in order.
     public var messages: [PeerMessage]
@@ -76,11 +77,11 @@ public enum WireError: Error, Sendable, Equatable, CustomStringConvertible {
 }
 
 extension Envelope {
-    /// Returns the wire version for a format level. The first level has version 2.
+    /// Returns the wire protocol version for a format level. Format level 1 uses wire version 2.
     static func version(of level: FormatLevel) -> UInt16 { level.rawValue + 1 }
     /// The media type of the binary encoding.
     public static let mediaType = "application/x-parley-frames"
-    private static let magic: UInt32 = 0x594c_5250  // "PRLY"
+    private static let magic: UInt32 = 0x594c_5250  // The ASCII bytes "PRLY", little-endian.
 
     /// Returns the binary encoding.
     public func encode() -> [UInt8] {

@@ -64,7 +64,7 @@ extension HybridTime {
 }
 
 extension PeerMessage {
-    /// The message as JSON, its kind under `type`.
+    /// The message as a JSON object, whose `type` field names the kind of message.
     public var json: JSONValue {
         switch self {
         case .consensus(let message): message.json
@@ -113,7 +113,8 @@ extension PeerMessage {
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
         case "note", "forward_refused", "digest":
-            // These message types refer to a node's own requests, so a hand-written one has no meaning.
+            // These message types refer to a node's own internal requests, so it makes no sense to submit
+            // them as hand-written JSON.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")
         default:
             self = .consensus(

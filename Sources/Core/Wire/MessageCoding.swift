@@ -91,7 +91,7 @@ extension PeerMessage {
             var entries = append.entries
             if isPlanted(.packsLargeEntriesWrongly) { entries.removeAll { $0.payload.count >= 256 } }
             writer.varint(UInt64(entries.count))
-            // Indexes are implied by `previous`.
+            // Entry indexes are not encoded, because they are consecutive after `previous`.
             for entry in entries {
                 writer.counter(entry.term)
                 writer.byte(entry.kind.rawValue)
@@ -221,7 +221,7 @@ extension PeerMessage {
         let previous = try reader.position()
         let commit = try reader.counter(LogIndex.self)
         let count = try reader.count()
-        // Reject a count that would overflow the index.
+        // Reject an entry count that would overflow the log index.
         guard previous.index.rawValue < .max - UInt64(count) else { throw .malformed }
         var entries: [Entry] = []
         entries.reserveCapacity(min(count, 4096))
@@ -274,7 +274,8 @@ extension ByteReader {
         return trace
     }
 
-    /// Reads the traces of a forward. There is at least one, and each belongs to a different command.
+    /// Reads the trace contexts of a message that forwards writes. There is at least one context, and each
+    /// belongs to a different command.
     fileprivate mutating func traces(ofCommands count: Int) throws(ByteReaderError) -> [Forward.TracedCommand]
     {
         let traceCount = try self.count()

@@ -1,4 +1,4 @@
-// MD5, for protocols that require it as a checksum. It protects no secret.
+// MD5, only for protocols that require it as a checksum. It is not used for security.
 
 import COpenSSL
 

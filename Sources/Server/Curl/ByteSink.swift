@@ -1,7 +1,7 @@
 import CCurl
 
-/// The buffer that libcurl's write callback fills with a response body. It is size-limited raw memory that is
-/// reused between transfers, which avoids reference counting.
+/// The buffer that libcurl's write callback fills with a response body, up to a size limit. It uses raw
+/// memory to avoid reference counting, and is reused between transfers.
 struct ByteSink {
     private var memory: UnsafeMutablePointer<UInt8>?
     private var capacity = 0

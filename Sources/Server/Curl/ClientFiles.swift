@@ -13,7 +13,8 @@ public struct ClientFiles: Sendable, Equatable {
     /// Callbacks that load the TLS files and verify servers in place of libcurl's built-in handling.
     public var hooks: TLSHooks?
 
-    /// Creates the hooks for ``ofProcess``. A program sets this once, before it starts any threads.
+    /// Creates the TLS callbacks for the configuration that ``ofProcess`` returns. A program sets this once,
+    /// before it starts any threads.
     nonisolated(unsafe) public static var makeProcessHooks: (@Sendable (ClientFiles) -> TLSHooks)?
 
     /// Creates a configuration with the system's authorities and no client certificate.
@@ -36,8 +37,8 @@ public struct ClientFiles: Sendable, Equatable {
 }
 
 extension EasyHandle {
-    /// Applies the TLS files. Returns the hooks' state, if any, which the caller must keep as long as the
-    /// handle.
+    /// Configures this handle with the TLS files. Returns the state of the TLS callbacks, if any, which the
+    /// caller must keep alive as long as the handle.
     func use(_ files: ClientFiles) -> TLSHookState? {
         let state = files.hooks.map { TLSHookState($0, for: self) }
         if let authorities = files.authorities {

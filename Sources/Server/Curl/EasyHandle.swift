@@ -76,13 +76,13 @@ struct EasyHandle: ~Copyable {
     }
 }
 
-/// libcurl's own copy of header lines. It must outlive the transfers that use it.
+/// A list of header lines in libcurl's format (`curl_slist`). It must outlive the transfers that use it.
 struct HeaderList: ~Copyable {
     let list: UnsafeMutablePointer<curl_slist>?
 
-    /// Creates the list from lines such as `Name: value`. A name with an empty value suppresses the header
-    /// that libcurl would generate. Signed requests can't suppress `Expect` this way, because libcurl would
-    /// sign that line too.
+    /// Creates the list from lines such as `Name: value`. An empty `Expect:` line is added to suppress
+    /// libcurl's `Expect` header, unless `isSigned` is set: libcurl would include that line in the AWS
+    /// signature.
     init(_ lines: [String], isSigned: Bool = false) {
         var list: UnsafeMutablePointer<curl_slist>?
         for line in (isSigned ? [] : ["Expect:"]) + lines {

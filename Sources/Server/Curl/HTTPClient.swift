@@ -60,7 +60,8 @@ public struct CurlResponse: Sendable {
 /// error instead, unless the method is GET or HEAD.
 public struct HTTPClient: ~Copyable {
     private let easy = EasyHandle()
-    // libcurl's callbacks write through pointers that must not move.
+    // Allocated manually, because libcurl's callbacks keep a pointer to this state and its address must not
+    // change.
     private let state: UnsafeMutablePointer<TransferState>
     private let isSigning: Bool
 
@@ -128,8 +129,8 @@ public struct HTTPClient: ~Copyable {
         easy.set(CURLOPT_HTTPHEADER, headers)
         var code = send(request)
         if code == CURLE_ABORTED_BY_CALLBACK, state.pointee.tls?.failure != nil, !easy.hasSent {
-            // The certificate of a reused connection is no longer accepted. Retry, because the server may
-            // have a new one.
+            // The server certificate of a reused connection is no longer accepted, and nothing was sent.
+            // Retry on a new connection, because the server may have a new certificate.
             state.pointee.begin(limit: request.responseLimit, consume: consume, handle: easy.pointer)
             code = send(request)
         }
@@ -157,7 +158,8 @@ public struct HTTPClient: ~Copyable {
                 easy.set(CURLOPT_POST, 1)
                 easy.set(CURLOPT_CUSTOMREQUEST, request.method)
                 _ = parley_curl_set_offset(easy.pointer, CURLOPT_POSTFIELDSIZE_LARGE, Int64(bytes.count))
-                // An empty buffer has a nil address, which would make libcurl use a read callback.
+                // For an empty body, pass a pointer to an empty string. An empty buffer's address is nil, and
+                // nil would make libcurl use a read callback.
                 let nothing: StaticString = ""
                 easy.set(CURLOPT_POSTFIELDS, bytes.baseAddress ?? UnsafeRawPointer(nothing.utf8Start))
                 return curl_easy_perform(easy.pointer)
@@ -172,7 +174,8 @@ public struct HTTPClient: ~Copyable {
         return curl_easy_perform(easy.pointer)
     }
 
-    /// Returns why a request is invalid, or nil. This prevents header and request-line injection.
+    /// Returns why a request is invalid, or nil if it is valid. The checks prevent header and request-line
+    /// injection.
     private static func validationError(in request: CurlRequest) -> String? {
         func isClean(_ text: String) -> Bool { !text.utf8.contains { $0 < 0x20 && $0 != 0x09 || $0 == 0x7f } }
         guard !request.method.isEmpty, request.method.utf8.allSatisfy({ (65...90).contains($0) }) else {
@@ -258,7 +261,8 @@ private let receiveBody: parley_curl_data_function = { data, size, count, contex
     guard let consume = state.pointee.consume else {
         return state.pointee.sink.append(data, length) ? length : 0
     }
-    // The server's certificate may expire or be revoked during a long stream.
+    // Recheck the server's certificate as data arrives, because it may expire or be revoked during a long
+    // stream.
     guard state.pointee.tls?.acceptsServer() != false else { return 0 }
     var status = 0
     if let handle = state.pointee.handle { _ = parley_curl_get_long(handle, CURLINFO_RESPONSE_CODE, &status) }

@@ -1,6 +1,6 @@
-// Concurrent transfers on one thread. libcurl reports which sockets and deadline it waits for, and the owner
-// of the poller does the waiting. The callbacks only record data, so that no application code runs inside
-// libcurl.
+// Concurrent transfers on one thread. libcurl reports which sockets and deadline it waits for, and the
+// caller's event loop does the waiting. The callbacks only record data, so that no application code runs
+// inside libcurl.
 
 import CCurl
 public import Primitives
@@ -38,9 +38,9 @@ public struct MultiHandle: ~Copyable {
         public init() {}
     }
 
-    /// A finished transfer. Its slot is free again.
+    /// The result of a finished transfer. The transfer's slot in the handle pool can now be reused.
     public struct Finished: Sendable {
-        /// The slot that was returned when the transfer started.
+        /// The transfer's index in the handle pool, as returned when the transfer started.
         public let slot: Int
         /// The status code, or the error.
         public let outcome: Result<Int, CurlError>
@@ -101,11 +101,11 @@ public struct MultiHandle: ~Copyable {
     /// When ``timeout(at:)`` is due.
     public var deadline: Instant { callbackState.pointee.deadline }
 
-    /// Starts a POST and returns the transfer's slot.
+    /// Starts a POST and returns its slot, an index that identifies the transfer.
     ///
     /// If `address` is set to a numeric `host:port`, the connection goes there regardless of the URL's host.
-    /// Otherwise the URL's host must be numeric, because libcurl may block on its resolver thread and stall
-    /// all transfers.
+    /// Otherwise the URL's host must be numeric, because a DNS lookup in libcurl could block and stall all
+    /// transfers.
     public mutating func post(
         _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.TimeAmount,
         responseLimit: Int,
@@ -128,7 +128,8 @@ public struct MultiHandle: ~Copyable {
         return slot
     }
 
-    /// Starts a ranged GET and returns the transfer's slot. `address` works as for a POST.
+    /// Starts a ranged GET and returns its slot, an index that identifies the transfer. If `address` is set
+    /// to a numeric `host:port`, the connection goes there regardless of the URL's host.
     public mutating func get(
         _ url: String, via address: String? = nil, range: ClosedRange<UInt64>, timeout: Instant.TimeAmount,
         responseLimit: Int, at now: Instant
@@ -192,7 +193,8 @@ public struct MultiHandle: ~Copyable {
             guard message.pointee.msg == CURLMSG_DONE, let easy = message.pointee.easy_handle else {
                 continue
             }
-            // The message is valid only until the easy handle is removed from the multi handle.
+            // Read the result now, because libcurl's message becomes invalid once the easy handle is removed
+            // from the multi handle.
             let code = parley_curl_message_result(message)
             var tag: UnsafeMutableRawPointer?
             _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
@@ -278,7 +280,8 @@ private struct Slot: ~Copyable {
     private var headers: Headers?
     var isBusy = false
     private var address: String?
-    /// The `CURLOPT_CONNECT_TO` list for `address`, which libcurl does not copy.
+    /// The `CURLOPT_CONNECT_TO` list that directs the connection to `address`. It is stored here because
+    /// libcurl does not copy it.
     private var route: UnsafeMutablePointer<curl_slist>?
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private var tls: TLSHookState?
@@ -306,10 +309,12 @@ private struct Slot: ~Copyable {
         }
     }
 
-    /// Returns the details of a TLS failure, which contain "SSL", or else an empty string.
+    /// Returns a description of the error if it is a TLS failure, and an empty string otherwise. The
+    /// description always contains the word "SSL".
     func tlsFailure(_ code: CURLcode) -> String {
         let (general, detail) = (String(cString: curl_easy_strerror(code)), String(cString: errorText))
-        // In TLS 1.3 a server rejects the client's certificate after the handshake, by an alert.
+        // Also look for a TLS alert in the error text. In TLS 1.3, a server rejects the client's certificate
+        // with an alert after the handshake, so the error code may not mention SSL.
         guard tls?.failure != nil || general.contains("SSL") || detail.contains(" alert ") else { return "" }
         let text = tls?.failure ?? detail
         return text.contains("SSL") ? text : "\(general): \(text)"
@@ -338,7 +343,8 @@ private struct Slot: ~Copyable {
     }
 
     private mutating func connect(to address: String?) {
-        // The empty fields before the two colons match any host and port in the URL.
+        // The format is `HOST:PORT:CONNECT-HOST:CONNECT-PORT`. Leaving the first two fields empty matches any
+        // URL.
         let route = address.flatMap { curl_slist_append(nil, "::\($0)") }
         easy.set(CURLOPT_CONNECT_TO, UnsafeRawPointer(route))
         curl_slist_free_all(self.route)

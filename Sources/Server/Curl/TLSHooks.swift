@@ -1,16 +1,19 @@
 import CCurl
 
-/// Lets a program that links OpenSSL verify servers and present a certificate itself. libcurl alone checks
-/// revocation only if every authority has a CRL, and never checks an open connection again.
+/// Callbacks with which a program that links OpenSSL verifies servers and presents its certificate, in place
+/// of libcurl. libcurl's own verification checks revocation only if every authority has a CRL, and never
+/// rechecks an open connection.
 public final class TLSHooks: Sendable, Equatable {
-    /// Receives an OpenSSL object. Returns nil, or the reason why the transfer must fail.
+    /// A callback that receives an OpenSSL `SSL_CTX` or `SSL` pointer. It returns nil on success, or the
+    /// reason why the transfer must fail.
     public typealias Hook = @Sendable (UnsafeMutableRawPointer) -> String?
 
     let hasAuthorities, hasIdentity: Bool
     fileprivate let configure, recheck: Hook
 
-    /// `configure` receives the `SSL_CTX` of each new connection, and sets up the authorities and the client
-    /// identity as indicated by the flags. `recheck` receives the `SSL` before each request.
+    /// `configure` receives the `SSL_CTX` of each new connection. It installs the trusted CAs if
+    /// `hasAuthorities` is set, and the client certificate if `hasIdentity` is set. `recheck` receives the
+    /// connection's `SSL` before each request.
     public init(hasAuthorities: Bool, hasIdentity: Bool, configure: @escaping Hook, recheck: @escaping Hook) {
         (self.hasAuthorities, self.hasIdentity) = (hasAuthorities, hasIdentity)
         (self.configure, self.recheck) = (configure, recheck)
@@ -20,7 +23,7 @@ public final class TLSHooks: Sendable, Equatable {
     public static func == (left: TLSHooks, right: TLSHooks) -> Bool { left === right }
 }
 
-/// The hooks of one easy handle.
+/// The state of the TLS callbacks (``TLSHooks``) for one libcurl easy handle.
 final class TLSHookState {
     /// The reason why a hook aborted the current transfer.
     var failure: String?
@@ -44,8 +47,8 @@ final class TLSHookState {
         }
     }
 
-    /// Whether the server of the current transfer is still accepted. An aborted transfer closes its
-    /// connection.
+    /// Rechecks the server's certificate for the current transfer, and returns whether it is still accepted.
+    /// If not, the caller aborts the transfer, which closes the connection.
     func acceptsServer() -> Bool {
         guard let connection = parley_curl_tls_connection(handle) else { return true }
         failure = hooks.recheck(connection)

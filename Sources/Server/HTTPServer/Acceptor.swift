@@ -8,7 +8,8 @@ import Primitives
 struct Acceptor: ~Copyable {
     private let listener: TCPListener
     private let token: UInt64
-    /// A spare descriptor. When none are left, it is released to accept and close a waiting connection.
+    /// A spare file descriptor. When the process has run out of descriptors, this one is closed so that a
+    /// waiting connection can be accepted and dropped.
     private var spareDescriptor: Descriptor?
     private(set) var isListening = false
     /// When accepting resumes after the system ran out of descriptors or memory.

@@ -2,17 +2,19 @@ import HTTP
 import Platform
 import Primitives
 
-/// The open connections, by slot number. A free slot stores only the generation of its next connection.
+/// The open connections, indexed by slot number. Each slot has a generation counter, which distinguishes the
+/// successive connections that use it.
 struct ConnectionTable: ~Copyable {
     private struct SlotMetadata {
         var generation: UInt32 = 0
         var isOpen = false
-        /// The tick of the slot's current timer wheel entry. The value is kept after the connection closes,
-        /// so that a frequently reused slot leaves at most one stale entry in the wheel.
+        /// The tick at which this slot is scheduled in the timer wheel. It is kept after the connection
+        /// closes, so that the slot's next connection does not pile up more stale wheel entries.
         var scheduled = TimerWheel.none
     }
 
-    // Manually allocated, because slots are noncopyable. Exactly the open slots are initialized.
+    // Manually allocated, because an array can't hold noncopyable values. Only the slots of open connections
+    // are initialized.
     private var slots: UnsafeMutablePointer<Slot>
     private var capacity = 64
     private var metadata: [SlotMetadata] = []

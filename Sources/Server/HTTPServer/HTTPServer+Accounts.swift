@@ -14,13 +14,15 @@ extension HTTPServer {
         }
     }
 
-    /// Returns the number of a connection's account, or 0 if it has none.
+    /// Returns the number of the client account that a connection's usage is counted against, or 0 if there
+    /// is none.
     public func account(of id: ConnectionID) -> Int { table.index(of: id).map { table[$0].account } ?? 0 }
 
     /// Returns an account's totals.
     public func account(_ number: Int) -> Account { number < accounts.count ? accounts[number] : Account() }
 
-    /// Assigns a connection to an account. The owner numbers accounts from 1, and 0 means none.
+    /// Counts a connection's usage against a client account. The caller chooses account numbers, starting at
+    /// 1; 0 means no account.
     public mutating func assign(_ id: ConnectionID, to account: Int) {
         guard let index = table.index(of: id), table[index].account != account else { return }
         while accounts.count <= account { accounts.append(Account()) }

@@ -1,4 +1,4 @@
-// Lets the server's owner reject a request based on its headers while a large body is still arriving.
+// Lets the application reject a request based on its headers while a large body is still arriving.
 
 public import HTTP
 public import Primitives

@@ -1,13 +1,14 @@
-// The owner's API for responding. Nothing here writes to a socket; output is buffered until the end of the
-// event loop iteration. Output for a closed connection is discarded, and its `.closed` event has already been
-// added to the inbox.
+// The API with which the application responds to requests. Output is only buffered here, and is written at
+// the end of the event loop iteration. Output for a closed connection is discarded; the application learns of
+// the close from a `.closed` event.
 
 public import HTTP
 import Platform
 public import Primitives
 
 extension HTTPServer {
-    /// Responds to the request in flight. The next pipelined request may be added to the inbox.
+    /// Responds to the connection's current request. If a pipelined request is waiting behind it, that
+    /// request may be appended to `inbox`.
     public mutating func respond(
         to id: ConnectionID, _ response: Response, at now: Instant, into inbox: inout [Inbound]
     ) {
@@ -18,9 +19,9 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Starts a streaming response. If `length` is set, the body must have exactly that many bytes, including
-    /// `head.body`. A client that has half-closed the connection receives the rest of the stream only if
-    /// `length` or `isFinite` is set. Returns false if the connection is closed.
+    /// Starts a streaming response, and returns false if the connection is closed. If `length` is set, the
+    /// body must have exactly that many bytes, including `head.body`. If the client half-closes the
+    /// connection, the stream continues only if `length` or `isFinite` is set.
     public mutating func beginStream(
         _ id: ConnectionID, _ head: Response, length: Int? = nil, isFinite: Bool = false, at now: Instant
     ) -> Bool {
@@ -54,16 +55,16 @@ extension HTTPServer {
         table.index(of: id).map { table[$0].outputCount } ?? 0
     }
 
-    /// Requests one ``Inbound/drained(_:)`` event when the connection's output is empty. If it already is,
-    /// the event follows the next ``flush(at:on:into:)``.
+    /// Requests one ``Inbound/drained(_:)`` event once the connection's output buffer is empty. If the buffer
+    /// is already empty, the event follows the next ``flush(at:on:into:)``.
     public mutating func reportDrain(of id: ConnectionID) {
         guard let index = table.index(of: id) else { return }
         table[index].reportsDrain = true
         touch(index)
     }
 
-    /// Limits the unsent data in the kernel's buffer to about `bytes`, so that a slow client's backlog stays
-    /// with the owner, which may be able to discard it. Data in flight is not limited.
+    /// Limits the unsent data in the kernel's socket buffer to about `bytes`, not counting data in flight. A
+    /// slow client's backlog then stays in the application, which may be able to discard it.
     public mutating func limitUnsent(_ id: ConnectionID, to bytes: Int32) {
         guard let index = table.index(of: id) else { return }
         table[index].socket.limitUnsent(to: bytes)
@@ -80,9 +81,9 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Sets whether the connection is watched. For a watched connection, ``Inbound/closed(_:)`` is reported
-    /// as soon as the client closes its side, even without a request in flight. This detects a crashed peer
-    /// process, or a client that has abandoned a long poll. A watched client can't half-close.
+    /// Turns close notification on or off for a connection (unrelated to key watches). While it is on,
+    /// ``Inbound/closed(_:)`` is reported as soon as the client closes or half-closes, even without a request
+    /// in flight. This detects a crashed peer process, or a client that has abandoned a long poll.
     ///
     /// TCP keepalive also detects a client that vanishes because of a power or network failure
     /// (``enableKeepalive(on:timeout:)``).
@@ -97,17 +98,16 @@ extension HTTPServer {
         touch(index)
     }
 
-    /// Marks the request in flight as a long poll: if the client ends its side before the response, the
-    /// connection is closed and reported as ``Inbound/closed(_:)``. TCP does not show whether a client has
-    /// closed or half-closed, so other requests are answered in both cases.
+    /// Marks the current request as a long poll: if the client closes its side before the response, the
+    /// connection is closed and reported as ``Inbound/closed(_:)``. Ordinary requests still get their
+    /// response in that case, because the client may only have half-closed.
     public mutating func beginLongPoll(on id: ConnectionID) {
         guard let index = indexAwaitingResponse(id) else { return }
         table[index].isLongPoll = true
         if table[index].peerHasEnded { touch(index) }
     }
 
-    /// How long the client of a connection passed to ``watch(_:_:)`` may leave TCP keepalive probes
-    /// unanswered.
+    /// The TCP keepalive timeout for connections whose closing the application monitors with ``watch(_:_:)``.
     static var keepaliveTimeout: Instant.TimeAmount { .seconds(30) }
 
     /// Enables TCP keepalive, with a probe every few seconds, and closes the connection if the client's host
@@ -118,7 +118,7 @@ extension HTTPServer {
     }
 
     /// Returns the time since the last packet from the client's host, or zero if the connection is closed.
-    /// For a live, watched client it rarely exceeds ``Platform/Descriptor/probeInterval``.
+    /// With TCP keepalive on and a live client, it rarely exceeds ``Platform/Descriptor/probeInterval``.
     public func silence(of id: ConnectionID) -> Instant.TimeAmount {
         table.index(of: id).map { table[$0].socket.silence } ?? .zero
     }
@@ -129,12 +129,13 @@ extension HTTPServer {
         remove(index)
     }
 
-    /// Passes the next request to the owner, unless one is already in flight.
+    /// Appends the connection's next request to `inbox`, unless an earlier request is still waiting for its
+    /// response.
     mutating func dispatchNextRequest(_ index: Int, into inbox: inout [Inbound]) {
         guard let request = table[index].nextRequest() else { return }
         if table[index].reserved == .unproven {
-            // The connection need not be marked for flushing here. Its first request always comes from a
-            // read, and a flush follows every read.
+            // Reject a first request that does not qualify for the reserved slot. The rejection needs no
+            // `touch`, because the read that delivered the request already marks the connection for flushing.
             guard reserve.matches(request) else {
                 return table[index].respond(Self.overloadedResponse, at: tickContext)
             }

@@ -7,11 +7,11 @@ public import Platform
 public import Primitives
 
 extension HTTPServer {
-    /// Ends the event loop iteration with one write per connection that has output. Adds pipelined requests
-    /// and closed connections to the inbox.
+    /// Ends the event loop iteration with one write per connection that has output. Appends pipelined
+    /// requests and closed connections to `inbox`.
     ///
-    /// All ordinary responses are written first, then a bounded number of streams. Later calls write the
-    /// remaining streams in order, and ``deadline`` stays due until all are written.
+    /// All ordinary responses are written first, then a bounded number of streaming responses. If streams
+    /// remain, ``deadline`` is due immediately, and later calls write them in order.
     public mutating func flush(at now: Instant, on poller: borrowing Poller, into inbox: inout [Inbound]) {
         decrypt(into: &inbox)
         guard !touched.isEmpty || !streams.isEmpty else { return }
@@ -28,7 +28,7 @@ extension HTTPServer {
         flushStreams(on: poller, into: &inbox)
     }
 
-    /// Flushes the next batch of queued streams.
+    /// Writes the output of queued streaming responses, up to the limits for one event loop iteration.
     private mutating func flushStreams(on poller: borrowing Poller, into inbox: inout [Inbound]) {
         var writes = 0
         let sent = counters.bytesSent
@@ -46,12 +46,14 @@ extension HTTPServer {
         table.isOpen(Int(slot)) && table[Int(slot)].isTouched
     }
 
-    /// The maximum number of streams written per iteration, which takes about half a millisecond.
+    /// The maximum number of streaming responses written per event loop iteration. Writing that many takes
+    /// about half a millisecond.
     static let maxStreamsPerIteration = 128
-    /// The budget of stream bytes per iteration. The last stream may exceed it.
+    /// The number of bytes of streaming responses after which an event loop iteration stops writing streams.
+    /// The last write may exceed it.
     static let maxStreamBytesPerIteration: UInt64 = 1 << 20
 
-    /// Marks a connection to be flushed at the end of the iteration.
+    /// Marks a connection to be flushed at the end of the event loop iteration.
     mutating func touch(_ index: Int) {
         bufferedOutput += table[index].takeOutputGrowth()
         guard !table[index].isTouched else { return }
@@ -59,7 +61,7 @@ extension HTTPServer {
         touched.append(UInt32(index))
     }
 
-    /// Reads once. The poller reports the socket again if more data remains.
+    /// Does one read on the connection's socket. If more data remains, the poller reports the socket again.
     mutating func receive(_ index: Int, into inbox: inout [Inbound]) {
         switch table[index].receive(into: buffer.bytes, at: tickContext) {
         case .bytes(let count):
@@ -74,8 +76,9 @@ extension HTTPServer {
         dispatchNextRequest(index, into: &inbox)
     }
 
-    /// Updates the total size of the request bodies that are still arriving. While the total exceeds the
-    /// limit, a request whose large body grows further is rejected, unless no other body is arriving.
+    /// Updates the total size of all partially received request bodies. If this connection's body is large
+    /// and has grown while the total is over the limit, its request is rejected, unless it is the only body
+    /// being received.
     mutating func countBody(of index: Int) {
         let count = table[index].arrivingBytes
         if count > Self.smallBody, table[index].bodyBytes <= Self.smallBody { largeBodies.insert(index) }
@@ -89,7 +92,8 @@ extension HTTPServer {
         countBody(of: index)
     }
 
-    /// Bodies up to this size are never rejected because of the total limit.
+    /// A request body up to this size is accepted even when the total size of all partially received bodies
+    /// is over its limit.
     private static var smallBody: Int { 64 * 1024 }
 
     private mutating func flushConnection(
@@ -132,7 +136,8 @@ extension HTTPServer {
         wheel.insert(UInt32(index), at: tick)
     }
 
-    /// Closes a connection, and notifies the owner if it is watched or has a request in flight.
+    /// Closes a connection. Appends a `.closed` event to `inbox` if a request is in flight or the application
+    /// asked to be notified.
     mutating func drop(_ index: Int, into inbox: inout [Inbound]) {
         if table[index].awaitsResponse || table[index].isWatched {
             inbox.append(.closed(table.id(at: index)))
@@ -179,7 +184,8 @@ extension HTTPServer {
         return response
     }
 
-    /// How long a connection in a reserved slot may take to send its request head.
+    /// How long a connection in a reserved slot (one admitted beyond the connection limit) may take to send
+    /// its request head.
     private static let reservedHeadTimeout = Instant.TimeAmount.seconds(1)
 
     /// Accepts a bounded number of pending connections.
@@ -208,8 +214,8 @@ extension HTTPServer {
             do throws(SystemError) {
                 try poller.add(table[index].socket, token: token(at: index), for: .read)
             } catch {
-                // The kernel's limit on watched descriptors was reached. Treat it like running out of
-                // descriptors.
+                // Adding the socket to epoll failed because of the kernel's limit on watched descriptors.
+                // Reject the connection, as when descriptors run out.
                 if !isReserved { counters.rejected += 1 }
                 remove(index)
                 continue
@@ -218,8 +224,8 @@ extension HTTPServer {
         }
     }
 
-    /// Closes the oldest connection that holds a reserved slot but has not sent a qualifying request, so that
-    /// silent clients can't occupy all reserved slots.
+    /// Frees one of the slots reserved beyond the connection limit, by closing the oldest connection there
+    /// that has not sent a qualifying request. This keeps silent clients from occupying all reserved slots.
     private mutating func dropUnproven() -> Bool {
         let oldest = reserved.first { table[Int($0)].reserved == .unproven }
         guard let oldest else { return false }
@@ -227,8 +233,9 @@ extension HTTPServer {
         return true
     }
 
-    /// Creates a connection for a reserved slot. The connection has a short timeout for the request head, and
-    /// rejects a request that does not qualify for the slot before reading its body.
+    /// Creates the HTTP state for a connection admitted beyond the connection limit, in a reserved slot. It
+    /// has a short timeout for the request head, and rejects a request that does not qualify for the slot
+    /// before reading its body.
     private func reservedConnection(for connectionInfo: ConnectionInfo) -> Connection {
         var limits = limits
         limits.headTimeout = Self.reservedHeadTimeout

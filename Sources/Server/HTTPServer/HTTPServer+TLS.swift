@@ -33,8 +33,9 @@ extension HTTPServer {
         return true
     }
 
-    /// Decrypts all records read in this iteration as one batch. If the owner does not call this after the
-    /// last ``handle(_:at:on:into:)``, the requests are added to the inbox by the next flush.
+    /// Decrypts all TLS records read in this event loop iteration, and appends the resulting requests to
+    /// `inbox`. Call it after the last ``handle(_:at:on:into:)``; otherwise the requests are delayed until
+    /// the next flush.
     public mutating func decrypt(into inbox: inout [Inbound]) {
         for position in pendingDecryption.indices {
             if let index = table.index(of: pendingDecryption[position]) { receive(index, into: &inbox) }

@@ -3,13 +3,13 @@ public import Platform
 public import Primitives
 public import TLS
 
-/// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on its owner's
-/// ``Platform/Poller``.
+/// An HTTP/1.1 server without its own thread. It drives ``HTTP/Connection``s on the ``Platform/Poller`` of
+/// its owner, the application's event loop.
 ///
-/// In each event loop iteration, the owner waits on the poller, calls `handle` for each ready token that the
-/// server `owns`, calls `expire`, processes the inbox (responding now or later), and calls `flush`. An
-/// iteration's output for one connection is written in a single system call. If the inbox is not empty after
-/// `flush`, the next wait must not block.
+/// In each iteration, the owner waits on the poller, calls `handle` for each ready token that the server
+/// `owns`, calls `expire`, processes the inbox of ``Inbound`` events (responding now or later), and calls
+/// `flush`. An iteration's output for one connection is written in a single system call. If the inbox is not
+/// empty after `flush`, the next wait must not block.
 public struct HTTPServer: ~Copyable {
     /// The server's counters since it was created.
     public struct Counters: Sendable, Equatable {
@@ -20,7 +20,7 @@ public struct HTTPServer: ~Copyable {
         public var rejected: UInt64 = 0
         /// Connections that were closed, for any reason.
         public var closed: UInt64 = 0
-        /// Requests passed to the owner.
+        /// Requests passed to the application.
         public var requests: UInt64 = 0
         /// Failed TLS handshakes.
         public var failedHandshakes: UInt64 = 0
@@ -66,39 +66,40 @@ public struct HTTPServer: ~Copyable {
     let admission: Admission?
     let handshakes: HandshakeWorker?
     var finishedHandshakes: [HandshakeWorker.Completion] = []
-    /// The connections whose TLS records were read in this iteration and are not decrypted yet.
+    /// The connections whose TLS records were read in this event loop iteration and are not decrypted yet.
     var pendingDecryption: [ConnectionID] = []
     let reserve: Reserve
-    /// The connections in reserved slots, oldest first.
+    /// The connections that were admitted beyond ``maxConnections`` into reserved slots, oldest first.
     var reserved: [UInt32] = []
     var acceptor: Acceptor
     var table = ConnectionTable()
     var wheel: TimerWheel
     var tickContext: TickContext
-    /// The slots that changed in this iteration.
+    /// The slot numbers of the connections to flush at the end of this event loop iteration.
     var touched: [UInt32] = []
     var settling: [UInt32] = []
-    /// The slots whose streams are queued for writing.
+    /// The slot numbers of the connections that have streaming output waiting to be written.
     var streams = FIFO<UInt32>()
     var due: [(slot: UInt32, tick: Int64)] = []
     /// The total size of all request bodies that are still arriving.
     var bodyBytes = 0
-    /// The slots whose arriving bodies have grown large since ``takeLargeBodies()``.
+    /// The slot numbers of the connections whose partially received request body has grown large since the
+    /// last call of ``takeLargeBodies()``.
     var largeBodies: Set<Int> = []
     /// The bytes in the output buffers of all connections.
     public internal(set) var bufferedOutput = 0
-    /// The client accounts, indexed by account number.
+    /// The connection and byte totals of each client, indexed by account number.
     public internal(set) var accounts: [Account] = []
-    /// The receive buffer that all connections share. A connection keeps only the bytes of an incomplete
-    /// request.
+    /// The read buffer that all connections share. After a read, a connection copies out only the bytes of a
+    /// request that is still incomplete.
     let buffer: ReceiveBuffer
 
     /// Listens on `host:port` (`:port` for all interfaces, port 0 for any port), but does not accept yet.
     ///
     /// `name` is sent in the `Server` header field. `tag` is the top byte of every poller token of this
-    /// server, so that the owner can tell them from its own. `admission` may reject a request before its body
-    /// is read. With `handshakes`, clients may use TLS; plaintext clients are still served unless `admission`
-    /// or the owner rejects them.
+    /// server, so that the caller can distinguish them from its own tokens. `admission` may reject a request
+    /// before its body is read. With `handshakes`, clients may use TLS; plaintext clients are still served
+    /// unless `admission` or the application rejects them.
     public init(
         listeningOn address: String, limits: Limits = Limits(), maxConnections: Int = 10_000,
         reserve: Reserve = Reserve(), name: String = "parley", tag: UInt8 = 0x48,
@@ -141,7 +142,8 @@ public struct HTTPServer: ~Copyable {
             for: .read)
     }
 
-    /// The slot number in the poller token that signals finished handshakes.
+    /// A pseudo slot number that no connection uses. A poller token with this number signals that TLS
+    /// handshakes have finished.
     private static var handshakeEventSlot: UInt32 { .max - 1 }
 
     /// Starts a graceful shutdown. Each connection closes after at most one more response, to a request that
@@ -175,7 +177,7 @@ public struct HTTPServer: ~Copyable {
             return handleFinishedHandshakes(on: poller, into: &inbox)
         }
         let index = Int(slot)
-        // The event may belong to an earlier connection in the same slot.
+        // Ignore a stale event for an earlier connection that used the same slot.
         guard table.isOpen(index), token(at: index) == ready.token else { return }
         if ready.isWritable && table[index].isBlocked {
             table[index].isBlocked = false
@@ -204,7 +206,8 @@ public struct HTTPServer: ~Copyable {
             table.setScheduled(index, TimerWheel.none)
             guard table.isOpen(index) else { continue }
             if table[index].tlsState == .handshake, table[index].deadline <= now {
-                // No response can be sent before the TLS handshake has finished.
+                // Close a timed-out TLS handshake without an HTTP error response, because none can be sent
+                // before the handshake has finished.
                 remove(index)
                 continue
             }

@@ -1,7 +1,8 @@
 public import HTTP
 public import TLS
 
-/// Identifies an open client connection. A reused slot gets a new generation, so stale IDs never match.
+/// Identifies an open client connection by its slot in the connection table and a generation. The generation
+/// increases when the slot is reused, so the ID of a closed connection never matches a new one.
 public struct ConnectionID: Hashable, Sendable, CustomStringConvertible {
     /// The index in the server's connection table.
     public let slot: UInt32
@@ -31,13 +32,13 @@ public struct ConnectionInfo: Sendable, Equatable {
     public init(address: String = "") { self.address = address }
 }
 
-/// An event that the server passes to its owner.
+/// An event that the HTTP server passes to the application.
 public enum Inbound: Sendable {
     /// A complete request, which needs exactly one response. The connection's next pipelined request is
     /// passed on only after that response.
     case request(ConnectionID, Request)
-    /// The connection has closed, and its ID is no longer valid. Reported if a request or stream was in
-    /// flight, or if the connection was watched.
+    /// The connection has closed, and its ID is no longer valid. Reported only if a request or stream was in
+    /// flight, or if the application called ``HTTPServer/watch(_:_:)`` for it.
     case closed(ConnectionID)
     /// All buffered output has been written. Reported once per call of ``HTTPServer/reportDrain(of:)``.
     case drained(ConnectionID)

@@ -13,21 +13,22 @@ struct Slot: ~Copyable {
     var isBlocked = false
     /// Whether the slot is in the server's list of slots to flush.
     var isTouched = false
-    /// Whether the owner has a request to which it has not fully responded.
+    /// Whether a request was passed to the application and its response is not complete yet.
     var awaitsResponse = false
-    /// Whether the owner is notified when the connection closes.
+    /// Whether the application is notified when the connection closes, even if no request is in flight.
     var isWatched = false
-    /// Whether the request in flight is cancelled when the client ends its side.
+    /// Whether the request in flight is cancelled when the client closes its side of the connection.
     var isLongPoll = false
-    /// Whether the owner is notified when the output is drained.
+    /// Whether the application is to be notified once all buffered output has been written.
     var reportsDrain = false
     /// The connection's share of ``HTTPServer/bodyBytes``.
     var bodyBytes = 0
     /// The connection's part of ``HTTPServer/bufferedOutput``.
     var countedOutput = 0
-    /// The account that the owner assigned, or 0 for none.
+    /// The number of the client account that this connection's usage is counted against, or 0 for none.
     var account = 0
-    /// Set if the connection is over the limit and occupies a reserved slot.
+    /// Set if the connection was admitted beyond the connection limit, into one of the slots reserved for
+    /// special requests.
     var reserved: Reserved?
 
     var tlsState = TLSState.unknown
@@ -60,8 +61,8 @@ struct Slot: ~Copyable {
     }
 }
 
-// These accessors borrow the whole slot. Reading `http` through the table instead would copy it, and retain
-// all its buffers, on every access.
+// Forwarding accessors for `http`. Accessing `table[index].http` directly would copy the HTTP state and
+// retain all its buffers each time; these methods use it in place.
 extension Slot {
     /// The result of a read.
     enum ReadResult {
@@ -107,7 +108,8 @@ extension Slot {
     /// Whether the client's certificate is no longer accepted.
     var isCertificateWithdrawn: Bool { encryption?.isWithdrawn == true }
 
-    /// Returns the next request, unless one is in flight. The owner must then respond to it.
+    /// Returns the connection's next request, or nil if there is none or an earlier one is still in flight.
+    /// The application must respond to the returned request.
     mutating func nextRequest() -> Request? {
         guard !awaitsResponse, let request = http.nextRequest() else { return nil }
         awaitsResponse = true
@@ -149,11 +151,12 @@ extension Slot {
         }
     }
 
-    /// Shuts down the sending side if that is due. Returns true if the connection should be closed.
+    /// Shuts down the socket's sending side if the HTTP state machine requests it. Returns true if the
+    /// connection should be closed.
     mutating func finish(at tickContext: TickContext) -> Bool {
         if http.wantsShutdown {
             encryption?.finishSending()
-            // Further input is discarded, so it need not be decrypted.
+            // After the shutdown, anything that the client still sends is discarded, so stop decrypting it.
             encryption = nil
             socket.finishSending()
             http.didShutdown(at: tickContext)
@@ -176,8 +179,8 @@ extension Slot {
 
     var isStreaming: Bool { http.isStreaming }
 
-    /// Returns true if the owner has asked for a drain notification and the output is now empty. Returns true
-    /// only once for each such request.
+    /// Returns true if the application has asked for a drain notification and the output buffer is now empty.
+    /// Returns true only once per requested notification.
     mutating func takeDrainReport() -> Bool {
         guard reportsDrain, http.outputCount == 0 else { return false }
         reportsDrain = false
@@ -193,7 +196,7 @@ extension Slot {
         return http.bufferedOutput - countedOutput
     }
 
-    /// Whether the client has ended its side.
+    /// Whether the client has closed its side of the connection.
     var peerHasEnded: Bool { http.peerHasEnded }
 
     /// Handles the connection's timeout if it has passed.

@@ -45,7 +45,8 @@ struct Peer {
 
     /// Records a connection failure. Each consecutive failure doubles the backoff.
     mutating func markUnreachable(at now: Instant, _ limits: PeerTransport.Limits) {
-        // Concurrent transfers fail together, so count only the first.
+        // When a peer is down, all concurrent transfers to it fail together. Increase the backoff only for
+        // the first of those failures.
         guard backoffUntil <= now else { return }
         backoff = backoff == .zero ? limits.minBackoff : min(backoff + backoff, limits.maxBackoff)
         backoffUntil = now + backoff
@@ -54,7 +55,8 @@ struct Peer {
 
     /// Updates the peer's resolved addresses.
     mutating func setAddresses(_ addresses: [String], of authority: String) {
-        // Failures at the previous address do not apply to the new one.
+        // If the address in use has changed, reset the backoff, because it was caused by failures at the old
+        // address.
         if route.replace(with: addresses, of: authority) { markReachable() }
     }
 
@@ -80,7 +82,8 @@ struct Route {
     /// Whether there is at least one address.
     var isKnown: Bool { !addresses.isEmpty }
 
-    /// The address to connect to, or nil if it equals the URL's authority, which is cheaper for libcurl.
+    /// The address to connect to, or nil if it equals the host and port in the peer's URL. Nil spares libcurl
+    /// the cost of an address override.
     var address: String? {
         if isPlanted(.transportLooksUp) { return nil }
         guard isKnown, addresses[current] != authority else { return nil }
@@ -130,8 +133,8 @@ struct Fetch {
     var remaining: UInt64
     /// The size of the whole resource, once a response has reported it.
     var total: UInt64?
-    /// The size of the next range. It is adjusted to about one second of the link's throughput, so that the
-    /// owner sees steady progress and a broken connection loses little.
+    /// The number of bytes to request in the next HTTP range. It is adjusted to about one second of the
+    /// link's throughput, so that progress is reported steadily and a broken connection wastes little.
     private(set) var chunk: Int
     private var requestedAt = Instant.zero
 

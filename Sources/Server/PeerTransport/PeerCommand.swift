@@ -1,10 +1,10 @@
 public import Platform
 public import Primitives
 
-/// A command from the owner to a ``PeerTransport``.
+/// A command to a ``PeerTransport``'s thread.
 public enum PeerCommand: Sendable {
-    /// Sets the addresses that `authority`, the `host:port` of a peer's URLs, resolves to. The transport does
-    /// no DNS lookups, so the peer is unreachable until then.
+    /// Sets the resolved addresses for `authority`, the `host:port` in a peer's URLs. The transport does no
+    /// DNS lookups, so a peer is unreachable until it has received this command.
     case setAddresses(peer: NodeID, authority: String, addresses: [SocketAddress])
     /// POSTs a batch of frames to a peer. It results in exactly one
     /// ``PeerReport/responded(peer:batch:status:body:)`` or
@@ -13,7 +13,7 @@ public enum PeerCommand: Sendable {
     /// GETs at most `limit` bytes of a peer's large resource from `offset`, in ranges of up to
     /// ``PeerTransport/Limits/fetchChunk`` bytes. The fetch pauses after each range.
     case fetch(id: UInt64, peer: NodeID, url: String, offset: UInt64, limit: UInt64)
-    /// Requests the next range of a paused fetch. Other IDs are ignored.
+    /// Requests the next range of a paused fetch. The command is ignored if no paused fetch has this ID.
     case continueFetch(id: UInt64)
     /// Cancels a fetch without a report. Unknown IDs are ignored.
     case cancelFetch(id: UInt64)
@@ -25,7 +25,7 @@ public enum PeerCommand: Sendable {
     case stop
 }
 
-/// A result that a ``PeerTransport`` reports to its owner, on the transport's thread.
+/// The result of a ``PeerCommand``. ``PeerTransport`` passes it to a callback on the transport's thread.
 public enum PeerReport: Sendable, Equatable {
     /// The peer responded, with any status.
     case responded(peer: NodeID, batch: UInt64, status: Int, body: [UInt8])

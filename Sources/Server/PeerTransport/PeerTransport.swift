@@ -12,29 +12,34 @@ public final class PeerTransport: Sendable {
     public struct Limits: Sendable {
         /// The capacity of the command queue.
         public var commands = 16 * 1024
-        /// The maximum number of batches in flight to one peer. Each uses its own connection.
+        /// The maximum number of batches (POST requests that carry protocol frames) in flight to one peer.
+        /// Each uses its own connection.
         public var inFlightPerPeer = 4
-        /// The maximum number of batches queued for one peer. Beyond it, the oldest fails.
+        /// The maximum number of batches (POST requests) queued for one peer. When the limit is exceeded, the
+        /// oldest batch is reported as failed.
         public var queuedPerPeer = 64
-        /// The maximum number of bytes queued for one peer. Beyond it, the oldest batch fails.
+        /// The maximum number of bytes queued for one peer. When the limit is exceeded, the oldest queued
+        /// batch (POST request) is reported as failed.
         public var queuedBytesPerPeer = 32 * 1024 * 1024
         /// The timeout for connecting.
         public var connectTimeout = Instant.TimeAmount.seconds(1)
-        /// How long a batch may be in flight without progress. After a network fault heals, this bounds how
-        /// long connections in TCP's retransmission backoff block the peer.
+        /// How long a batch (POST request) may make no progress before it fails. Without this limit,
+        /// connections stuck in TCP's retransmission backoff would delay traffic long after a network fault
+        /// has healed.
         public var sendTimeout = Instant.TimeAmount.seconds(2)
-        /// The maximum total time for a batch, even if it makes progress.
+        /// The maximum total time for sending one batch (POST request), even if it makes progress.
         public var sendLimit = Instant.TimeAmount.seconds(60)
-        /// The maximum size of the response to a batch, in bytes.
+        /// The maximum size of the response to a batch (POST request), in bytes.
         public var maxResponseBytes = 64 * 1024 * 1024
-        /// The initial backoff after a connection failure, during which batches fail immediately. It doubles
-        /// with each failure, up to ``maxBackoff``.
+        /// The initial backoff after a connection failure. During the backoff, sends to that peer fail
+        /// immediately. It doubles with each failure, up to ``maxBackoff``.
         public var minBackoff = Instant.TimeAmount.milliseconds(20)
         /// The maximum backoff after a connection failure.
         public var maxBackoff = Instant.TimeAmount.milliseconds(100)
-        /// The maximum size of one range of a fetch, and thus of one report, in bytes.
+        /// The maximum number of bytes that a download (fetch) requests in one HTTP range, and so delivers in
+        /// one ``PeerReport``.
         public var fetchChunk = 4 * 1024 * 1024
-        /// The timeout for one range of a fetch.
+        /// The timeout for one HTTP range request of a download (fetch).
         public var fetchTimeout = Instant.TimeAmount.seconds(30)
         /// The maximum number of concurrent fetches. Further ones fail.
         public var fetches = 4

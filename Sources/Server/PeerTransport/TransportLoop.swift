@@ -24,14 +24,15 @@ struct TransportLoop: ~Copyable {
     private var poller: Poller
     private var multi: MultiHandle
     private var peers: [NodeID: Peer] = [:]
-    /// The work in each of the multi handle's slots.
+    /// The send or fetch that each libcurl transfer is performing, indexed by the transfer's slot in the
+    /// multi handle.
     private var work: [Work] = []
-    /// The stall detector of each slot.
+    /// The stall detector of each libcurl transfer, indexed by the transfer's slot.
     private var stallDetectors: [StallDetector] = []
-    /// When to check for stalled batches.
+    /// When to next check for sends that have stopped making progress.
     private var nextStallCheck = Instant.never
     private var fetches = 0
-    /// The fetches that are paused until the owner requests their next range.
+    /// The downloads that are paused until a `continueFetch` command requests their next range.
     private var pausedFetches: [UInt64: Fetch] = [:]
     /// Whether each of libcurl's sockets is registered with the poller, indexed by descriptor.
     private var watched: [Bool] = []
@@ -81,8 +82,8 @@ struct TransportLoop: ~Copyable {
                 }
             }
             batch.removeAll(keepingCapacity: true)
-            // libcurl's timer is due immediately for new transfers. Running it here saves an event loop
-            // iteration.
+            // libcurl starts new transfers from a timer that is due immediately. Running that timer now saves
+            // an event loop iteration.
             if multi.deadline <= now { multi.timeout(at: now) }
             while let finished = multi.takeFinished() { complete(finished) }
             if multi.count == 0 { nextStallCheck = .never }
@@ -101,8 +102,8 @@ struct TransportLoop: ~Copyable {
         while watched.count <= socket { watched.append(false) }
         defer { watched[socket] = !interest.isEmpty }
         guard !interest.isEmpty else { return poller.remove(number: change.socket) }
-        // Ignore a failure, which means that libcurl has closed the socket. libcurl's timeouts then end the
-        // transfer.
+        // Registering the socket fails if libcurl has already closed it. That is safe to ignore, because
+        // libcurl's timeouts then end the transfer.
         try? poller.set(
             number: change.socket, token: UInt64(change.socket), for: interest, isNew: !watched[socket])
     }
@@ -159,7 +160,7 @@ struct TransportLoop: ~Copyable {
         Instant.TimeAmount(nanoseconds: limits.sendTimeout.nanoseconds / 8)
     }
 
-    /// Fails the batches that have stalled. Slow batches continue as long as they make progress.
+    /// Fails the sends that have stopped making progress. A slow send continues as long as it makes progress.
     private mutating func failStalledBatches() {
         nextStallCheck = .never
         for slot in work.indices {
@@ -223,7 +224,8 @@ extension TransportLoop {
     }
 
     private mutating func complete(_ finished: MultiHandle.Finished, _ peer: NodeID, _ batch: UInt64) {
-        // Remove and reinsert the state, so that its queue is mutated without a copy.
+        // Take the peer's state out of the dictionary while changing it, to avoid a copy-on-write copy of its
+        // queue.
         var state = peers.removeValue(forKey: peer) ?? Peer()
         defer { peers[peer] = state }
         state.inFlight -= 1

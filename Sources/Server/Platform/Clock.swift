@@ -1,4 +1,5 @@
-// The only code that reads the system's clocks and random source. All other code receives them as arguments.
+// The only code that reads the system's clocks and random source. All other code receives times and random
+// seeds as arguments.
 
 import CPlatform
 import Glibc
@@ -6,8 +7,8 @@ public import Primitives
 
 /// The machine's clocks.
 public enum Clock {
-    /// Returns the monotonic time. It includes time in which the machine is suspended, because leases held on
-    /// other nodes expire during that time.
+    /// Returns the monotonic time. It keeps counting while the machine is suspended, because the other nodes'
+    /// clocks keep running and leases expire meanwhile.
     public static func now() -> Instant {
         if isPlanted(.sleepDoesNotCount) { return Instant(nanoseconds: read(CLOCK_MONOTONIC)) }
         return Instant(nanoseconds: read(CLOCK_BOOTTIME))

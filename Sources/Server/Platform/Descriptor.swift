@@ -12,7 +12,8 @@ public struct Descriptor: ~Copyable, Sendable {
     }
 
     deinit {
-        // Never retry, because Linux frees the descriptor even if close is interrupted.
+        // Don't retry `close` after EINTR, because Linux frees the descriptor even if the call is
+        // interrupted.
         let failed = close(number) != 0
         precondition(!failed || errno != EBADF, "descriptor \(number) was already closed")
     }

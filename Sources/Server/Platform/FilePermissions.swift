@@ -3,7 +3,8 @@ import Glibc
 /// The permissions of files and directories that hold stored data or secrets.
 ///
 /// Only the owner has access, whatever the umask. The exception is a directory with the set-group-ID bit,
-/// which is how Kubernetes (`fsGroup`) and administrators share one: the group may read new files there.
+/// where the group may also read new files. Kubernetes (`fsGroup`) and administrators set that bit to share a
+/// directory.
 public enum FilePermissions {
     /// The mode to create a file with.
     public static func forFile(at path: String) -> UInt32 { isInSharedDirectory(path) ? 0o640 : 0o600 }

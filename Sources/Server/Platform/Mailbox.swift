@@ -87,7 +87,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
         precondition(
             batch.isEmpty,
             "drain(into:) needs an empty array, because the array's storage is swapped with the queue's")
-        // Reset before the swap. Resetting afterwards could lose the wake-up for a newly posted element.
+        // Reset the eventfd before taking the elements. Resetting it afterwards could erase the wake-up for
+        // an element posted in between.
         wakeup.reset()
         elements.withLock { swap(&$0, &batch) }
     }

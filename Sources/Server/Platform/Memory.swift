@@ -15,10 +15,10 @@ public enum Memory {
         return min(machine, limit(inGroups: groups, read: contents(of:)) ?? machine)
     }
 
-    /// Returns the lowest limit of the memory cgroups in `/proc/self/cgroup` and their ancestors.
+    /// Returns the lowest memory limit of the cgroups listed in `/proc/self/cgroup` and their ancestors.
     ///
-    /// A container usually sees its own cgroup as the root, and the listed path does not exist there, so the
-    /// root is always checked.
+    /// The root cgroup is always checked too. Inside a container, the container's own cgroup usually appears
+    /// as the root, and the listed path does not exist.
     static func limit(inGroups groups: String, read: (String) -> String?) -> Int? {
         var lowest: Int?
         for line in groups.split(separator: "\n") {
@@ -26,10 +26,12 @@ public enum Memory {
             guard parts.count == 3 else { continue }
             let (root, files): (String, [String])
             if parts[1].isEmpty {
-                // Above `memory.high` the kernel throttles the process until it hardly runs.
+                // cgroup v2. Treat `memory.high` as a limit too, because above it the kernel throttles the
+                // process until it hardly runs.
                 (root, files) = ("/sys/fs/cgroup", ["memory.max", "memory.high"])
             } else if parts[1].split(separator: ",").contains("memory") {
-                // `memory.stat` includes the limits of ancestors that a container can't see.
+                // cgroup v1. Also read `memory.stat`, because it reports the limit inherited from parent
+                // cgroups that a container can't see.
                 (root, files) = ("/sys/fs/cgroup/memory", ["memory.limit_in_bytes", "memory.stat"])
             } else {
                 continue

@@ -37,7 +37,7 @@ public struct Poller: ~Copyable, Sendable {
             events = event.events
         }
 
-        /// Creates a synthetic event, for tests and for owners that replay one.
+        /// Creates a synthetic readiness event, for tests and for callers that need to handle an event again.
         public init(
             token: UInt64, isReadable: Bool = false, isWritable: Bool = false, hasFailed: Bool = false
         ) {
@@ -83,8 +83,8 @@ public struct Poller: ~Copyable, Sendable {
         try control(EPOLL_CTL_MOD, descriptor.number, token, interest)
     }
 
-    /// Adds or updates a descriptor that is owned elsewhere. `isNew` is a hint for which operation to try
-    /// first. Fails if the owner has closed it.
+    /// Starts watching a descriptor that other code owns, or changes its events. `isNew` is a hint to try
+    /// `EPOLL_CTL_ADD` before `EPOLL_CTL_MOD`. Throws if the descriptor has been closed.
     public func set(
         number: Int32, token: UInt64, for interest: Interest, isNew: Bool = false
     ) throws(SystemError) {

@@ -2,7 +2,8 @@ import Glibc
 
 /// A descriptor that was redirected to a regular file. The file's path can be reopened after log rotation.
 public struct RedirectedOutput: Sendable {
-    /// Standard error as it was when this property was first read.
+    /// The file that standard error is redirected to, if any. It is looked up once, when this property is
+    /// first read.
     public static let standardError = RedirectedOutput(STDERR_FILENO)
 
     /// The file's path when this value was created.
@@ -22,14 +23,15 @@ public struct RedirectedOutput: Sendable {
         }
     }
 
-    /// Points the descriptor at the path again, and creates the file if it is missing. After an error the
-    /// descriptor is unchanged.
+    /// Reopens ``path``, creating the file if it is missing, and redirects the descriptor to it. After an
+    /// error the descriptor is unchanged.
     public func reopen() throws(SystemError) {
         guard let old = currentStatus else { throw SystemError(code: EBADF, call: "fstat") }
         // Do not reopen a file that was not rotated. The process may lack permission to open a file that its
         // supervisor opened for it.
         guard !isAtPath(old) else { return }
-        // Without O_NONBLOCK, a pipe in the file's place would block until it has a reader.
+        // Use O_NONBLOCK in case the path is now a named pipe, because opening one would otherwise block
+        // until it has a reader.
         let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NONBLOCK
         let file = Descriptor(owning: try systemCall("open") { Glibc.open(path, flags, old.st_mode & 0o666) })
         let number = file.number

@@ -28,11 +28,11 @@ public struct SignalSource: ~Copyable, Sendable {
     /// The descriptor for ``Poller/add(_:token:for:)``. It is readable while a signal is pending.
     public let descriptor: Descriptor
 
-    /// Blocks the signals in the calling thread and collects them here instead.
+    /// Blocks the signals in the calling thread, and delivers them through ``descriptor`` instead.
     ///
-    /// Call this on the main thread before starting any thread by other means than
-    /// ``startThread(named:owning:_:)``. A signal delivered to a thread that does not block it would
-    /// terminate the process.
+    /// Call this on the main thread before starting any other thread, because a signal delivered to a thread
+    /// that does not block it would terminate the process. Threads from ``startThread(named:owning:_:)``
+    /// already block all signals.
     public init(_ signals: [Signal] = [.terminate, .interrupt]) throws(SystemError) {
         let numbers = signals.map(\.number)
         descriptor = Descriptor(

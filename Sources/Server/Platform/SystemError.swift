@@ -34,7 +34,7 @@ public func systemCall<Value: SignedInteger>(
     while true {
         let result = body()
         if result >= 0 { return result }
-        let code = errno  // Read before anything else can overwrite it.
+        let code = errno  // Save errno before another call overwrites it.
         if code == EINTR { continue }
         precondition(
             code != EBADF && code != EFAULT,

@@ -25,7 +25,8 @@ public struct TCPListener: ~Copyable, Sendable {
                 break
             } catch {
                 failure = error.code == EADDRINUSE ? .addressInUse(text) : .failed(text, error)
-                // Try the next address only if this one's family or address is unavailable on this machine.
+                // Try the next resolved address only if this machine lacks this address or its IP version.
+                // Any other error is final.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
         }
@@ -53,7 +54,8 @@ public struct TCPListener: ~Copyable, Sendable {
     /// progress complete and must still be accepted. Other clients retransmit after a second, and are refused
     /// if the listener is closed by then.
     public func dropNewConnections() {
-        // If socket filters are not permitted, the few clients that connect just before the close are reset.
+        // Ignore a failure (e.g. socket filters are not permitted). The only effect is that clients that
+        // connect just before the listener closes get a reset.
         _ = parley_drop_newcomers(descriptor.number)
     }
 
@@ -137,7 +139,8 @@ extension Descriptor {
     /// be empty.
     public func send(_ buffer: UnsafeRawBufferPointer) -> IOResult { Self.send(buffer, to: number) }
 
-    /// Like ``send(_:)``, for a raw descriptor whose owner is being mutated and can't be borrowed.
+    /// Like ``send(_:)``, but takes a raw descriptor number, for callers that can't borrow the
+    /// ``Descriptor``.
     public static func send(_ buffer: UnsafeRawBufferPointer, to number: Int32) -> IOResult {
         let flags = Int32(MSG_DONTWAIT | MSG_NOSIGNAL)
         let count = Glibc.send(number, buffer.baseAddress, buffer.count, flags)

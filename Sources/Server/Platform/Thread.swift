@@ -1,5 +1,5 @@
-// Threads that own their state. A loop is a noncopyable value that is moved into its thread. The compiler
-// proves that no other code can reach it, so it needs no lock or isolation.
+// Threads that own their state. The state (usually an event loop) is a noncopyable value that is moved into
+// the thread. The compiler proves that no other code can reach it, so it needs no lock or actor isolation.
 
 import CPlatform
 import Glibc

@@ -20,7 +20,8 @@ public struct UDPSocket: ~Copyable, Sendable {
                 break
             } catch {
                 failure = error.code == EADDRINUSE ? .addressInUse(text) : .failed(text, error)
-                // Try the next address only if this one's family or address is unavailable on this machine.
+                // Try the next resolved address only if this machine lacks this address or its IP version.
+                // Any other error is final.
                 guard error.code == EAFNOSUPPORT || error.code == EADDRNOTAVAIL else { break }
             }
         }
@@ -59,8 +60,8 @@ public struct UDPSocket: ~Copyable, Sendable {
         return false
     }
 
-    /// Reads the next datagram and returns its length, which exceeds the buffer's if it was truncated.
-    /// Returns nil if none is pending.
+    /// Reads the next datagram into `buffer`, and returns the datagram's full length, or nil if none is
+    /// pending. A length greater than the buffer's size means that the datagram was truncated.
     public func receive(into buffer: inout [UInt8]) -> Int? {
         for _ in 0..<4 {
             let number = descriptor.number

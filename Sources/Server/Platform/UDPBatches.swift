@@ -90,8 +90,8 @@ public struct IncomingDatagrams: Sendable {
     /// Whether the batch is full, in which case more datagrams may be pending.
     public var isFull: Bool { count == Self.batchSize }
 
-    /// The bytes of a datagram, truncated to the maximum size. Keeping the slice forces the next receive to
-    /// copy the whole buffer.
+    /// The bytes of one datagram, truncated to the maximum size. Don't keep the slice: it shares the batch's
+    /// buffer, so the next receive would have to copy that buffer.
     public subscript(index: Int) -> ArraySlice<UInt8> {
         precondition(index < count, "the batch has only \(count) datagrams")
         let start = index * maxDatagramBytes

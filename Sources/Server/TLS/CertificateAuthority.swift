@@ -150,7 +150,7 @@ extension Certificate {
     }
 
     fileprivate func sign(by issuer: Certificate, _ key: PrivateKey) throws(TLSError) {
-        // EdDSA has its digest built in.
+        // Ed25519 and Ed448 keys sign without a separate digest algorithm.
         let isEdDSA = [EVP_PKEY_ED25519, EVP_PKEY_ED448].contains(EVP_PKEY_get_base_id(key.pointer))
         guard X509_set_issuer_name(pointer, X509_get_subject_name(issuer.pointer)) == 1,
             X509_sign(pointer, key.pointer, isEdDSA ? nil : EVP_sha256()) > 0

@@ -14,7 +14,7 @@ public struct CertificateProblem: Sendable, Equatable {
     /// A one-line message that names the file.
     public let description: String
 
-    /// Whether the problem also affects a node without peers.
+    /// Whether the problem breaks client connections, and so matters even on a node without peers.
     var affectsClients: Bool { [.outOfDate, .notForServers, .revoked].contains(kind) }
 
     /// Checks the node's own certificate as a peer with the same authorities would.
@@ -59,8 +59,8 @@ public struct CertificateProblem: Sendable, Equatable {
     }
 }
 
-/// The expiry time of a CRL that is in use, or the earliest expiry time among one file's certificates of one
-/// kind.
+/// An upcoming expiry in the TLS files. There is one for each CRL in use, and one for the earliest-expiring
+/// certificate of each kind (leaf, intermediate or CA) in each file.
 public struct Expiry: Sendable, Equatable {
     /// The kinds of objects that expire.
     public enum Kind: String, Sendable {
@@ -77,8 +77,8 @@ public struct Expiry: Sendable, Equatable {
     public let subject: String
     /// The end of the validity period, or the CRL's next update.
     public let time: WallTime
-    /// When to start warning of the expiry. For a certificate, this is 14 days before it expires. For a CRL,
-    /// the notice is a quarter of its lifetime, but at most 3 days.
+    /// When to start warning about the expiry: 14 days ahead for a certificate. For a CRL, a quarter of its
+    /// lifetime ahead, but at most 3 days.
     public let warningTime: WallTime
 
     /// Returns all expiries, with the earliest first within each file and kind.
@@ -86,7 +86,8 @@ public struct Expiry: Sendable, Equatable {
         let day: Int64 = 86_400_000
         var expiries: [Expiry] = []
         func add(_ option: String, _ path: String, _ kind: Kind, _ certificates: some Sequence<Certificate>) {
-            // A renewed certificate replaces the earlier ones with its subject.
+            // If several certificates have the same subject, count only the one that expires last, because it
+            // is the renewal of the others.
             let latest = Dictionary(certificates.map { ($0.displayName, $0.notAfter) }) { max($0, $1) }
             guard let (subject, time) = latest.min(by: { ($0.value, $0.key) < ($1.value, $1.key) }) else {
                 return

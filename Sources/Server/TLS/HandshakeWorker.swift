@@ -8,7 +8,7 @@ import Synchronization
 public final class HandshakeWorker: Sendable {
     /// A finished handshake.
     public struct Completion: Sendable {
-        /// The owner's identifier for the connection.
+        /// The connection identifier that was passed to ``HandshakeWorker/begin(on:connection:)``.
         public let connection: UInt64
         /// The client's identity, if it presented a certificate.
         public let certificate: ClientCertificate?
@@ -20,8 +20,8 @@ public final class HandshakeWorker: Sendable {
 
     /// The maximum number of handshakes queued for the thread. Further connections are rejected.
     static let maxQueued = 512
-    /// The maximum number of handshakes waiting for their clients. Beyond it the oldest is aborted, so that
-    /// stalled clients can't lock out others.
+    /// The maximum number of unfinished handshakes. When it is exceeded, the oldest handshake is aborted, so
+    /// that stalled clients can't lock out others.
     static let maxInProgress = 1_024
     /// The maximum number of descriptors that handshakes use in addition to those of their connections.
     public static let descriptors = 2 * maxQueued + maxInProgress
@@ -39,18 +39,20 @@ public final class HandshakeWorker: Sendable {
         throws(SystemError)
     {
         inbox = try Mailbox(capacity: Self.maxQueued)
-        // The mailbox is large enough for all handshakes in progress, even if the owner is slow to drain it.
+        // Size the mailbox to hold the results of all queued and unfinished handshakes, even if the server's
+        // thread is slow to drain it.
         finished = try Mailbox(capacity: 8 * Self.maxQueued)
         isStopping = Flag()
         let loop = try HandshakeLoop(secrets, inbox, finished, isStopping, hasWithdrawals, FailureLog(log))
         thread = Mutex(try startThread(named: "handshakes", owning: loop) { $0.run() })
     }
 
-    /// Starts a handshake. The owner keeps the socket, but must not use it until the result arrives in
+    /// Starts a handshake. The caller keeps the socket, but must not use it until the result arrives in
     /// ``finished``. Shutting the socket down aborts the handshake. Returns false if the queue is full.
     public func begin(on socket: borrowing Descriptor, connection: UInt64) -> Bool {
         let number = socket.number
-        // Duplicate the descriptor, so that the owner can close its own at any time.
+        // Give the handshake thread a duplicate descriptor, so that the caller can close the original at any
+        // time.
         let copy = fcntl(number, F_DUPFD_CLOEXEC, 0)
         guard copy >= 0 else { return false }
         guard inbox.post(HandshakeRequest(connection: connection, socket: number, copy: copy)) else {
@@ -117,7 +119,8 @@ private struct HandshakeLoop: ~Copyable {
     /// The maximum number of new handshakes to start before returning to the handshakes in progress.
     private static let startBatchSize = 8
 
-    /// More handshake steps per second than this count as a flood.
+    /// Above this many handshake steps per second, the thread assumes a connection flood and starts yielding
+    /// the CPU.
     private static let floodThreshold = 200
 
     let secrets: TLSCredentials
@@ -208,8 +211,8 @@ private struct HandshakeLoop: ~Copyable {
         }
     }
 
-    /// Yields the CPU during a flood. With a low priority alone, this thread would still finish its time
-    /// slice of several milliseconds.
+    /// Yields the CPU during a flood of handshakes. Low priority alone is not enough, because the thread
+    /// would still run for a whole time slice of several milliseconds.
     private mutating func yieldDuringFlood() {
         let now = Clock.now()
         if now >= second.end { second = (now + .seconds(1), 0) }
@@ -262,7 +265,7 @@ private struct HandshakeLoop: ~Copyable {
     ) {
         guard let handshake = inProgress.removeValue(forKey: token) else { return }
         // Remove the socket from the poller before closing this duplicate descriptor. Closing alone would
-        // leave the epoll registration, because the owner's descriptor keeps the socket open.
+        // leave the epoll registration, because the server's original descriptor keeps the socket open.
         poller.remove(handshake.socket)
         report(handshake.request, certificate, sessionBox)
     }

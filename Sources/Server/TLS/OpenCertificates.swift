@@ -8,8 +8,8 @@ final class AcceptedChain: Sendable {
     let isWithdrawn = Atomic<Bool>(false)
 }
 
-/// The client certificates of open connections. Each is verified again when it expires or the authorities
-/// change. The empty chain represents all clients that were not asked for a certificate.
+/// The client certificate chains of open connections. Each is verified again when it expires or the trusted
+/// CAs change. All clients that were not asked for a certificate share one entry, with an empty chain.
 struct OpenCertificates {
     private struct Key: Hashable {
         let certificates: [Certificate]
@@ -24,8 +24,8 @@ struct OpenCertificates {
     }
 
     private static let interval = Instant.TimeAmount.milliseconds(500)
-    /// The maximum number of chains verified per check. This limits how long new handshakes wait after a
-    /// reload.
+    /// The maximum number of certificate chains re-verified at a time. This limits how long new handshakes
+    /// are delayed after the TLS files are reloaded.
     private static let batchSize = 64
 
     private var entries: [Key: Entry] = [:]
@@ -44,7 +44,8 @@ struct OpenCertificates {
         return chain
     }
 
-    /// Marks the chains that are no longer accepted, and returns the subject and reason for each.
+    /// Re-verifies the certificate chains that are due, and sets `isWithdrawn` on those that fail. Returns
+    /// the subject and reason of each failure.
     mutating func check(against policy: TrustPolicy, at now: Instant) -> [String] {
         let time = Clock.wallTime()
         let due = entries.filter { $1.chain == nil || $1.policy !== policy || $1.expiry <= time }

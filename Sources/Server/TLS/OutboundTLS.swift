@@ -12,7 +12,8 @@ public final class OutboundTLS: Sendable {
         case files(Files)
     }
 
-    /// Files that are read again when they change. The last valid content stays in use.
+    /// The PEM files, which are reread when they change. If a changed file is invalid, its last valid content
+    /// stays in use.
     private struct Files {
         var certificate, key, authorities, otherLists: PEMFile?
         var identity: Identity?
@@ -41,7 +42,8 @@ public final class OutboundTLS: Sendable {
         }
     }
 
-    /// The trust store that last verified a connection's server, and when that result expires.
+    /// The cached result of verifying a connection's server certificate: the trust store that was used, and
+    /// when to verify again.
     private final class Verified {
         weak var store: TrustStore?
         var expiry = WallTime(milliseconds: 0)
@@ -53,7 +55,7 @@ public final class OutboundTLS: Sendable {
         if let data { Unmanaged<AnyObject>.fromOpaque(data).release() }
     }
 
-    /// Whether authorities are configured. If not, libcurl verifies servers against the system's.
+    /// Whether trusted CAs are configured. If not, libcurl verifies servers against the system's CAs.
     public let hasAuthorities: Bool
     /// Whether this object presents the client certificate. If not, libcurl loads the certificate itself, and
     /// can prompt for a passphrase.
@@ -66,7 +68,8 @@ public final class OutboundTLS: Sendable {
         source = Mutex(.node(secrets))
     }
 
-    /// Uses the given files. Only the CRLs in `revocations` are used.
+    /// Uses the PEM files at the given paths. From the `revocations` file, only the CRLs are used, and any
+    /// certificates are ignored.
     public init(authorities: String?, revocations: String? = nil, certificate: String?, key: String?) {
         var files = Files(
             certificate: certificate.map { PEMFile("certificate", $0) },
@@ -99,8 +102,9 @@ public final class OutboundTLS: Sendable {
         return nil
     }
 
-    /// Returns why the server of an open connection (an `SSL`) is no longer accepted, or nil. It verifies the
-    /// chain again only after an expiry or a change of the authorities.
+    /// Checks that the server certificate of an open connection (an `SSL`) is still valid. Returns the reason
+    /// if it is not, and nil otherwise. The result is cached until a certificate expires or the trusted CAs
+    /// change.
     public func recheck(_ connection: UnsafeMutableRawPointer) -> String? {
         let connection = OpaquePointer(connection)
         let (verified, store) = (Self.verified(connection), current(isConnecting: false).store)

@@ -88,7 +88,7 @@ struct PEM {
         guard Int(EVP_DecodeBlock(&bytes, text, Int32(clamping: text.count))) == bytes.count else {
             return nil
         }
-        // EVP_DecodeBlock decodes padding as zeros.
+        // EVP_DecodeBlock outputs a zero byte for each `=` of Base64 padding, so remove those bytes.
         bytes.removeLast(text.suffix(2).count { $0 == UInt8(ascii: "=") })
         return bytes
     }

@@ -17,7 +17,8 @@ struct PEMFile {
 
     /// Returns the current content. A pipe is read only once.
     mutating func read(force: Bool = false) throws(TLSError) -> PEM {
-        // Read the version first, so that a change during the read is noticed next time.
+        // Record the file's version (its `stat` data) before reading it, so that a change during the read is
+        // noticed next time.
         let current = Version(path)
         if let content, current == version, !force || current == .stream { return content }
         guard version != .stream || current != .stream else {
@@ -54,7 +55,7 @@ struct PEMFile {
         init?(_ path: String) {
             var status = stat()
             guard stat(path, &status) == 0 else { return nil }
-            // Use the change time, because `cp -p` preserves the modification time.
+            // Detect changes by ctime rather than mtime, because `cp -p` preserves mtime.
             self =
                 status.st_mode & S_IFMT != S_IFREG
                 ? .stream

@@ -4,8 +4,8 @@ import Platform
 /// The socket behind OpenSSL's BIO, with a read-ahead buffer.
 struct RecordSocket {
     var socket: Int32 = -1
-    /// The number of reads on this connection. Counting stops once the connection is busy enough to keep its
-    /// OpenSSL buffers allocated.
+    /// The number of reads on this connection. After enough reads, the connection counts as busy and keeps
+    /// its OpenSSL buffers allocated, and counting stops.
     var reads = 0
     var keepsBuffers = false
     /// The state of the client certificate's verification. Set only during the handshake.
@@ -18,7 +18,8 @@ struct RecordSocket {
 
     var hasReadAhead: Bool { !readAhead.isEmpty }
 
-    /// Reads ahead from the socket. An end of stream is reported by the next read.
+    /// Reads the available bytes from the socket into the read-ahead buffer. An end of stream is ignored
+    /// here, because OpenSSL's next read will see it.
     mutating func fetch(through buffer: UnsafeMutableRawBufferPointer) {
         guard case .transferred(let count) = Descriptor.receive(into: buffer, from: socket) else { return }
         readAhead.append(contentsOf: UnsafeRawBufferPointer(rebasing: buffer[..<count]))
@@ -34,7 +35,7 @@ struct RecordSocket {
 }
 
 extension RecordSocket {
-    /// Creates a BIO for the socket, which must outlive it.
+    /// Creates an OpenSSL BIO that reads and writes through `records`. `records` must outlive the BIO.
     static func makeBIO(_ records: UnsafeMutablePointer<RecordSocket>) -> OpaquePointer? {
         guard let method, let bio = BIO_new(method) else { return nil }
         BIO_set_data(bio, records)

@@ -15,8 +15,8 @@ public struct TLSFiles: Sendable, Equatable {
     /// The PEM file with the authorities that issue node certificates, and their CRLs. If nil,
     /// ``clientAuthorities`` or the system's authorities are used.
     public var authorities: String?
-    /// The common or alternative names that identify node certificates. If empty, the organizational unit is
-    /// used.
+    /// The common names or subject alternative names that mark a certificate as a node's. If empty, node
+    /// certificates are recognised by the organizational unit `parley-node`.
     public var peerNames: [String] = []
     /// Whether nodes can identify themselves by a cluster key instead of a certificate.
     public var hasClusterKey = false
@@ -57,7 +57,8 @@ public final class TLSCredentials: Sendable {
     }
 
     let files: TLSFiles
-    /// The PEM files. This lock is held during file I/O, so only ``refresh(force:)`` may take it.
+    /// The PEM files on disk. Their mutex is held during file I/O and could block other callers, so only
+    /// ``refresh(force:)`` may take it.
     private let sources: Mutex<Sources>
     private let state: Mutex<(context: TLSContext, failure: String?)>
     private let membership = Mutex<(host: String?, hasPeers: Bool)>((nil, false))
@@ -80,7 +81,8 @@ public final class TLSCredentials: Sendable {
 
     var context: TLSContext { state.withLock { $0.context } }
 
-    /// Sets what reloads are validated against: the node's member URL, and whether there are other members.
+    /// Records this node's member URL and whether the cluster has other members. Reloaded TLS files are
+    /// validated against both.
     public func setMembership(url: String, hasPeers: Bool) {
         let authority = String(url.dropFirst("https://".count).prefix { $0 != "/" })
         let host = (SocketAddress.split(authority) ?? SocketAddress.split(authority + ":443"))?.host
@@ -100,7 +102,7 @@ public final class TLSCredentials: Sendable {
             .filter { hasPeers || $0.affectsClients }
     }
 
-    /// One line for each CRL in use that is ignored because of its signature.
+    /// A warning for each loaded CRL that is ignored because its signature does not verify.
     public var ignoredRevocationLists: [String] { context.ignoredRevocationLists }
 
     /// The lines to log when the files have been loaded.
@@ -150,7 +152,7 @@ public final class TLSCredentials: Sendable {
         }
     }
 
-    /// Rejects a change that would introduce a new problem.
+    /// Throws if the reloaded certificate or CAs have a problem that those currently in use do not have.
     private func validate(_ identity: Identity, _ policy: TrustPolicy, replacing old: TLSContext)
         throws(TLSError)
     {
@@ -169,18 +171,19 @@ public final class TLSCredentials: Sendable {
         let added = CertificateProblem.all(of: identity, policy, files).first { problem in
             guard problem.affectsClients || hasPeers else { return false }
             guard identity == old.identity else {
-                // Any certificate within its validity period is better than an expired one.
+                // The certificate changed. Reject it if it is out of date or has a new problem, but tolerate
+                // other problems if the current certificate is itself out of date.
                 return problem.kind == .outOfDate
                     || !existing.contains(problem.kind) && !existing.contains(.outOfDate)
             }
-            // Only the authorities changed. Accept a CRL even if it revokes this node's certificate. Reject
-            // other new problems if there are peers: dropping the node's own authority would cut the node off
-            // from them.
+            // Only the CA files changed. Accept them even if a CRL revokes this node's certificate. Reject
+            // any other new problem if the node has peers, because removing the node's own CA, for example,
+            // would cut it off from them.
             return problem.kind != .revoked && !existing.contains(problem.kind) && hasPeers
         }
         if let added { throw TLSError(line: added.description) }
-        // The node's URL may be a guessed default that no peer uses. Require the new certificate to cover its
-        // host only if the current certificate does.
+        // Require the new certificate to cover the host in this node's URL only if the current certificate
+        // does. The URL may be a guessed default that no peer actually uses.
         if let host, !existing.contains(.outOfDate), old.identity.leaf.isValid(forHost: host),
             !identity.leaf.isValid(forHost: host)
         {
@@ -199,8 +202,8 @@ extension AuthorityBundle {
     }
 }
 
-/// An `SSL_CTX` with its identity and policy. It is immutable after `init` and reference-counted by OpenSSL,
-/// so threads may share it.
+/// An OpenSSL `SSL_CTX`, with the node's certificate and trust policy. It is immutable after `init` and
+/// reference-counted by OpenSSL, so threads may share it.
 final class TLSContext: @unchecked Sendable {
     let pointer: OpaquePointer
     let identity: Identity
@@ -224,12 +227,13 @@ final class TLSContext: @unchecked Sendable {
             throw TLSError("cannot use the certificate \(files.certificate)")
         }
         guard policy.requestsCertificates else { return }
-        // Disable session resumption. A resumed session would skip certificate verification, and a session
-        // ticket holds no intermediate certificates.
+        // Disable TLS session resumption. A resumed session skips certificate verification, and its ticket
+        // lacks the intermediate certificates needed to verify the client later.
         parley_tls_disable_resumption(pointer)
         let authorities = [policy.clientBundle, policy.nodeBundle].flatMap { $0?.certificates ?? [] }
         for authority in Set(authorities) { SSL_CTX_add_client_CA(pointer, authority.pointer) }
-        // A client without a certificate is accepted, and has no identity.
+        // Request a client certificate, but don't require one. A client that sends none is accepted without
+        // an identity.
         SSL_CTX_set_verify(pointer, SSL_VERIFY_PEER, nil)
         SSL_CTX_set_cert_verify_callback(pointer, { context, _ in TLSSession.verifyClient(context) }, nil)
     }

@@ -3,10 +3,10 @@ public import Platform
 import Primitives
 import Synchronization
 
-/// The TLS state of one connection. It does not own the socket.
+/// The TLS state of one connection. The session does not own the socket.
 ///
-/// It is noncopyable, so only one thread can use it at a time. OpenSSL requires nothing more, which makes the
-/// unchecked `Sendable` conformance safe.
+/// The unchecked `Sendable` conformance is safe: the type is noncopyable, so only one thread can use a
+/// session at a time, which is all that OpenSSL requires.
 public struct TLSSession: ~Copyable, @unchecked Sendable {
     private let pointer: OpaquePointer
     private let records: UnsafeMutablePointer<RecordSocket>
@@ -102,7 +102,8 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
         }
     }
 
-    /// Registers the client's certificate after the handshake. Returns nil if it has sent none.
+    /// After the handshake, adds the client's certificate to `open` so that it is re-verified later. Returns
+    /// nil if the client sent no certificate.
     func register(in open: inout OpenCertificates) -> (leaf: Certificate, identity: ClientCertificate?)? {
         guard let done = records.pointee.verification.take() else { return nil }
         if !done.policy.requestsCertificates {
@@ -115,15 +116,17 @@ public struct TLSSession: ~Copyable, @unchecked Sendable {
 }
 
 extension TLSSession.Reference {
-    /// Decrypts the available data into a buffer of at least three records (48 KiB). All bytes read from the
-    /// socket are consumed, except for a partial record, whose remainder the poller will report.
+    /// Decrypts the available data into `buffer`, which must hold at least three TLS records (48 KiB). No
+    /// complete record stays buffered in OpenSSL, so the caller can rely on the poller to report further
+    /// data.
     public func receive(into buffer: UnsafeMutableRawBufferPointer) -> IOResult {
         precondition(buffer.count >= 3 * Self.maxRecordBytes)
         if !records.pointee.keepsBuffers { recordRead() }
         var total = 0
         repeat {
-            // Without read-ahead, each record takes two system calls. After the first record, read only the
-            // buffered data and the rest of its last record, which is sure to fit.
+            // Enable OpenSSL's read-ahead for the first record only, where it saves a system call. Later
+            // reads then just finish the records that are already buffered, and those are sure to fit in
+            // `buffer`.
             SSL_set_read_ahead(pointer, total == 0 ? 1 : 0)
             let result = SSL_read(
                 pointer, buffer.baseAddress.map { $0 + total }, Int32(clamping: buffer.count - total))
@@ -133,14 +136,15 @@ extension TLSSession.Reference {
         return .transferred(total)
     }
 
-    /// Reads up to 2 KiB from the socket for a ``receive(into:)`` that must follow. Decrypting for many
-    /// connections in a batch is cheaper than decrypting between system calls.
+    /// Reads up to 2 KiB of ciphertext from the socket without decrypting it. A call of ``receive(into:)``
+    /// must follow. Reading many sockets first and then decrypting them all is faster than alternating the
+    /// two.
     public func fetch(through buffer: UnsafeMutableRawBufferPointer) {
         records.pointee.fetch(through: .init(rebasing: buffer[..<2_048]))
     }
 
-    /// Counts a read. Allocating OpenSSL's buffers for each record is expensive, so up to 256 busy
-    /// connections keep their buffers allocated, at 33 KiB per connection.
+    /// Counts a read, to detect a busy connection. Up to 256 busy connections keep their OpenSSL buffers (33
+    /// KiB each) between records, because reallocating them is expensive.
     private func recordRead() {
         records.pointee.reads += 1
         guard records.pointee.reads % 256 == 0,
@@ -162,8 +166,8 @@ extension TLSSession.Reference {
 
     private static let maxRecordBytes = 16 * 1024
 
-    /// Writes as much as the socket accepts. The remainder must be passed again, optionally followed by more
-    /// data.
+    /// Encrypts and writes as many bytes as the socket accepts. The next call must start with the bytes that
+    /// were not written, and may append more.
     public func send(_ buffer: UnsafeRawBufferPointer) -> IOResult {
         var total = 0
         while total < buffer.count {
@@ -183,9 +187,9 @@ extension TLSSession.Reference {
         ERR_clear_error()
     }
 
-    /// Classifies a failed read or write. Clearing the thread's error queue before each record would be too
-    /// slow, so it may hold other connections' errors and is cleared here. A real failure is still
-    /// distinguishable from a would-block or a clean close.
+    /// Classifies a failed read or write as would-block, clean close or real failure. OpenSSL's per-thread
+    /// error queue may hold other connections' errors, because clearing it before each record is too slow. So
+    /// the queue is cleared here and not used for the classification.
     private func failure(_ result: Int32) -> IOResult {
         ERR_clear_error()
         return switch SSL_get_error(pointer, result) {

@@ -6,8 +6,8 @@ import Primitives
 final class TrustPolicy: Sendable {
     /// An accepted client certificate.
     struct Verdict {
-        /// Nil if the certificate identifies neither a node nor a user. The client is then treated as if it
-        /// had sent none.
+        /// The node or user that the certificate identifies. If nil, the client is treated as if it had sent
+        /// no certificate.
         var identity: ClientCertificate?
         /// When the certificate has to be verified again.
         var expiry = WallTime(milliseconds: .max)
@@ -37,7 +37,8 @@ final class TrustPolicy: Sendable {
     /// Whether certificates identify nodes or users.
     var identifiesClients: Bool { clients != nil || !peerNames.isEmpty }
 
-    /// Whether clients are asked for a certificate, even if only to reject revoked nodes.
+    /// Whether the TLS handshake asks clients for a certificate. It does if certificates identify clients, or
+    /// if a CRL is loaded so that revoked nodes can be rejected.
     var requestsCertificates: Bool { identifiesClients || nodeBundle?.revocationLists.isEmpty == false }
 
     /// Whether a later CRL of the same authority, in the `--tls-ca` or `--tls-client-ca` file, replaces this
@@ -49,13 +50,14 @@ final class TrustPolicy: Sendable {
         }
     }
 
-    /// Whether the files have authorities with the name of the CRL's issuer, but none of them signed it.
+    /// Whether the CRL's issuer name matches one or more configured CAs, but none of those CAs signed the
+    /// CRL.
     func hasBadSignature(_ list: RevocationList) -> Bool {
         let issuers = namedIssuers(of: list)
         return !issuers.isEmpty && !issuers.contains(where: list.isSigned)
     }
 
-    /// Returns each file's content with its option and path.
+    /// Returns the content of each configured CA file, with its command-line option and path.
     func bundles(in files: TLSFiles) -> [(option: String, path: String, bundle: AuthorityBundle)] {
         [("tls-ca", files.authorities, nodeBundle), ("tls-client-ca", files.clientAuthorities, clientBundle)]
             .compactMap { option, path, bundle in

@@ -33,12 +33,12 @@ struct AuthorityBundle: Sendable, Equatable {
     }
 }
 
-/// Verifies certificate chains: for inbound and outbound connections, during the handshake and later.
+/// Verifies certificate chains, for inbound and outbound connections, during the handshake and later.
 ///
-/// Revocation is checked here, because `X509_V_FLAG_CRL_CHECK_ALL` rejects every certificate of an authority
-/// whose CRL is missing or past its next update, and the nodes would then reject each other.
+/// This class checks revocation itself. OpenSSL's `X509_V_FLAG_CRL_CHECK_ALL` rejects every certificate of a
+/// CA whose CRL is missing or outdated, which would make the nodes reject each other.
 ///
-/// It is never changed after `init`, and OpenSSL locks its store for lookups, so threads may share it.
+/// The store is immutable after `init`, and OpenSSL locks it for lookups, so threads may share it.
 final class TrustStore: @unchecked Sendable {
     enum Purpose: String {
         case client = "ssl_client"
@@ -66,7 +66,8 @@ final class TrustStore: @unchecked Sendable {
 
     deinit { X509_STORE_free(store) }
 
-    /// Verifies a chain, leaf first. Returns the earliest expiry on the path to the authority.
+    /// Verifies a certificate chain, given leaf first. Returns the earliest expiry time of any certificate
+    /// between the leaf and its trusted CA.
     func verify(_ chain: [Certificate], for purpose: Purpose) throws(VerificationError) -> WallTime {
         let path: [Certificate]
         do throws(VerificationError) {
@@ -108,7 +109,8 @@ final class TrustStore: @unchecked Sendable {
         guard let leaf = chain.first, let context = X509_STORE_CTX_new() else { throw unspecified }
         defer {
             X509_STORE_CTX_free(context)
-            // libcurl and SSL_get_error would mistake a leftover error for a handshake failure.
+            // Clear OpenSSL's error queue, or libcurl and SSL_get_error would mistake a leftover error for a
+            // handshake failure.
             ERR_clear_error()
         }
         let result: Result<[Certificate], VerificationError> = Certificate.withStack(of: chain) { stack in

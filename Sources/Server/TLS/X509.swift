@@ -110,7 +110,8 @@ final class PrivateKey: @unchecked Sendable {
     }
 }
 
-/// A certificate revocation list (CRL). OpenSSL locks it while sorting it, so threads may share it.
+/// A certificate revocation list (CRL). Threads may share it, because its only mutation is OpenSSL's lazy
+/// sorting of the entries, which takes a lock.
 final class RevocationList: @unchecked Sendable, Equatable {
     let pointer: OpaquePointer
 
@@ -153,7 +154,8 @@ final class RevocationList: @unchecked Sendable, Equatable {
                 == other.extensionValue(NID_issuing_distribution_point)
         else { return false }
         guard thisUpdate == other.thisUpdate else { return thisUpdate > other.thisUpdate }
-        // The DER encodings of non-negative integers sort like their values.
+        // If both CRLs were issued at the same time, the higher CRL number wins. The numbers can be compared
+        // as DER bytes, because those sort like the non-negative values.
         guard let number = extensionValue(NID_crl_number), let earlier = other.extensionValue(NID_crl_number)
         else { return false }
         return earlier.lexicographicallyPrecedes(number)

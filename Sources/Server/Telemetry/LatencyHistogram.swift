@@ -1,5 +1,5 @@
-// A latency histogram with a fixed relative error over any range, as in HdrHistogram (Tene). It has 64 linear
-// buckets per power of two.
+// A latency histogram with a fixed relative error over any range, like Gil Tene's HdrHistogram. It has 64
+// linear buckets per power of two.
 
 /// Records integers, usually nanoseconds, and reports their quantiles to within 1.6 %.
 public struct LatencyHistogram: Sendable, Equatable {
@@ -39,8 +39,8 @@ public struct LatencyHistogram: Sendable, Equatable {
     /// if the histogram is empty.
     public func quantile(_ fraction: Double) -> UInt64 {
         guard count > 0 else { return 0 }
-        // Reduce the product slightly before rounding up. Otherwise floating-point error would give rank 8
-        // instead of 7 for the 0.07 quantile of 100 values.
+        // Shrink `fraction * count` slightly before rounding up. Otherwise floating-point error would give
+        // rank 8 instead of 7 for the 0.07 quantile of 100 values.
         let rank = Swift.max(1, UInt64((fraction * Double(count) * (1 - 1e-12)).rounded(.up)))
         var seen: UInt64 = 0
         for index in buckets.indices where buckets[index] > 0 {

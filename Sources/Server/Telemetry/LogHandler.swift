@@ -1,5 +1,5 @@
-// Logging never blocks a node. A dedicated thread writes each line with one system call, and if the reader
-// stalls, lines are dropped and counted.
+// Logging never blocks a node. A dedicated thread writes each line with one system call. If the output blocks
+// (e.g. an unread pipe), lines are dropped and counted.
 
 import Glibc
 public import Logging
@@ -9,8 +9,8 @@ import Synchronization
 
 /// Writes log lines to a descriptor, and counts those that had to be dropped.
 ///
-/// The descriptor may block, like a pipe or terminal that is not being read. It can't be made non-blocking,
-/// because it may be shared with other processes, so only the sink's own thread waits on it.
+/// Writes happen on a dedicated thread, because the descriptor may block (e.g. a pipe that is not being
+/// read). The descriptor can't be made non-blocking, because other processes may share it.
 public final class LogSink: Sendable {
     /// The state that the sink shares with its thread.
     fileprivate final class Queue: Sendable {

@@ -1,5 +1,5 @@
-// The hot path only updates an array element, without locks, hashing or name lookups. Names and labels are
-// used only for registration and exposition.
+// Updating a metric only changes an array element, without locks, hashing or name lookups. Names and labels
+// are used only to register metrics and to render them for a scrape.
 
 /// The counters, gauges and histograms of one node.
 ///
@@ -25,8 +25,8 @@ public struct Metrics: Sendable {
     public enum Kind: Sendable, Equatable {
         /// Monotonically increasing integers, exposed with the suffix `_total`.
         case counter
-        /// Counters that may be fractional or are measured elsewhere. They are set like gauges, and their
-        /// names end in `_total`.
+        /// Counters whose value is set directly, like a gauge's, because it is fractional or measured
+        /// elsewhere. Their names end in `_total`.
         case total
         /// Values that can increase and decrease.
         case gauge
@@ -60,9 +60,9 @@ public struct Metrics: Sendable {
     private(set) var families: [FamilyRecord] = []
     private(set) var counters: [UInt64] = []
     private(set) var gauges: [Double] = []
-    /// The sum of each histogram's observations, by slot.
+    /// The sum of each histogram's observations, indexed by the histogram's `slot`.
     private(set) var sums: [Double] = []
-    /// The start of each histogram's bounds in `allBounds`, by slot.
+    /// The index in `allBounds` of each histogram's first bucket bound, indexed by the histogram's `slot`.
     private var boundsStart: [Int] = []
     /// The non-cumulative bucket counts. Each histogram has one per bound and one for `+Inf`.
     private(set) var buckets: [UInt64] = []

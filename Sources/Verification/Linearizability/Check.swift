@@ -10,21 +10,21 @@ public enum SearchScope: Sendable {
 /// The default limit on search steps per key. A search of this length takes a few seconds.
 public let defaultSearchBudget = 3_000_000
 
-/// The default budget for shrinking a counterexample, counted in operations summed over all candidate
-/// histories. Using the whole budget takes a few seconds. If the budget runs out, the counterexample is valid
-/// but may not be minimal.
+/// The default budget for shrinking a counterexample: the total number of operations checked across all
+/// attempts, which takes a few seconds. If it runs out, the counterexample is valid but may not be minimal.
 public let defaultShortening = 1_000_000
 
-/// Replays a history in revision order, in O(n log n) time.
+/// Checks a history of client operations by replaying it in revision order, in O(n log n) time.
 ///
-/// Checks that no revision was assigned twice, that revisions agree with real-time order, that every response
-/// (including stale reads) matches the state at its revision, and, if the history is exclusive, that every
-/// revision is accounted for. A write with an unknown outcome may take any unclaimed revision above those
-/// reported before its invocation, or none. A write reported as not applied may not take one.
+/// No revision may be assigned twice, revisions must agree with real-time order, and every response
+/// (including stale reads) must match the state at its revision. If the history includes all writers
+/// (`isExclusive`), every revision must belong to a write. A write with an unknown outcome may take no
+/// revision, or one that no other write reported and that is above all revisions reported before its
+/// invocation. A write reported as not applied takes none.
 ///
-/// Every write that changed the store must report its revision, or the replay is undecided. If all do and the
-/// budget suffices, the verdict is exact. Only writes with unknown outcomes require a search. `shortening`
-/// limits the work spent shrinking a counterexample; 0 disables shrinking.
+/// The verdict is exact if every write that changed the store reports its revision and `budget` suffices;
+/// otherwise it is undecided. Only writes with unknown outcomes require a search. `shortening` limits the
+/// work spent shrinking a counterexample; 0 disables shrinking.
 public func checkRevisions(
     _ history: History, budget: Int = defaultSearchBudget, shortening: Int = defaultShortening
 ) -> Verdict {
@@ -44,9 +44,9 @@ public func checkLinearizability(
     BlackBoxChecker(history, scope: scope, budget: budget).verdict(shortening: shortening)
 }
 
-/// Runs both checkers and returns their verdicts and whether they agree.
+/// Runs the revision replay and the linearizability search, and returns both verdicts and whether they agree.
 ///
-/// Together they decide whether a store could have returned these responses at these times with these
+/// Together they decide whether a correct store could have produced the recorded responses, times and
 /// revisions; see ``CombinedVerdict/verdict``.
 public func checkHistory(
     _ history: History, scope: SearchScope = .keys, budget: Int = defaultSearchBudget,

@@ -42,8 +42,8 @@ extension History {
             if let last = returns[operation.client], last > operation.invoked {
                 throw line.error("client \(operation.client) had not returned from its last operation")
             }
-            // A client keeps sending after an operation with an unknown outcome, so check for overlap only
-            // against recorded return times.
+            // Check a client's operations for overlap only against recorded return times. An operation with
+            // an unknown outcome may have none, and its client continues anyway.
             if let returned = operation.returned { returns[operation.client] = returned }
             operations.append(operation)
         }

@@ -79,7 +79,7 @@ public struct CombinedVerdict: Sendable, Equatable {
         case contradiction
     }
 
-    /// The verdict of the replay in revision order.
+    /// The verdict of the checker that replays the operations in revision order.
     public var revisions: Verdict
     /// The verdict of the search that ignores revision order.
     public var search: Verdict

@@ -212,10 +212,10 @@ struct TokenSubcommand: ParsableCommand {
         func run() throws { try revokeToken(id, connection) }
     }
 
-    // The old command names are separate subcommands, not `aliases`, so that tools which walk the command
-    // tree (man pages, the compatibility check) still find them. They repeat the options of `create` and
-    // `revoke` instead of wrapping those commands, because nesting `ClientOptions` in another option group
-    // doubles the startup time.
+    // The old names of `create` and `revoke` are separate subcommands rather than `aliases`, so that tools
+    // that walk the command tree (man pages, the compatibility check) find them.
+    // They redeclare their options, because nesting `ClientOptions` in another option group doubles the
+    // startup time.
 
     struct MakeAlias: ParsableCommand {
         static let configuration = CommandConfiguration(commandName: "make", abstract: "Alias for 'create'.")

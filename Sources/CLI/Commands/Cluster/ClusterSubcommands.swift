@@ -92,7 +92,8 @@ struct StatusCommand: ParsableCommand {
     }
 }
 
-/// Shows the members. Replication progress is fetched from the leader, whichever node responds first.
+/// Prints the members. Only the leader knows their replication progress, so it is queried even if another
+/// node responded first.
 func showMembers(_ connection: ClientOptions) throws {
     var client = try connection.client()
     let members = try withClientErrors { () throws(ClientError) in try client.members() }

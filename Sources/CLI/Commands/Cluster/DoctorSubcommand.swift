@@ -45,7 +45,8 @@ struct DoctorSubcommand: ParsableCommand {
                 "\(finding.severity.rawValue): \(finding.detail) (\(finding.code))", "    \(finding.effect)",
                 details.isEmpty ? nil : "    \(details.joined(separator: ", "))", "    $ \(finding.next)", "",
             ]
-            // Names and reasons may come from clients, so escape them.
+            // Escape control characters, because the names and reasons in these lines may come from other
+            // clients.
             for line in lines.compactMap({ $0 }) { Terminal.line(Terminal.printable(line.rawBytes)) }
         }
         for text in report.unknown {

@@ -133,8 +133,8 @@ struct MemberChangeOptions: ParsableArguments {
     var wait: DurationArgument?
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
-    /// Sends a membership change and prints the response. Throws if the change is not committed, unless it is
-    /// still pending and the caller accepts a pending change.
+    /// Sends a membership change and prints the response. Throws unless the change is committed, or is still
+    /// pending and `acceptsPending` is true.
     func send(_ request: ParleyRequest, acceptsPending: Bool = false) throws {
         var request = request
         if request.body != nil { request.headers.append(("Content-Type", "application/json")) }

@@ -4,8 +4,8 @@ import ParleyClient
 import Platform
 import Primitives
 
-/// Another process that holds a name (of a key, worker or group member) that this program needs. That process
-/// is either alive and renewing its lease, or dead, in which case its lease expires soon.
+/// Another process that holds a key, worker name or group member name that this program needs. If that
+/// process is alive, it keeps renewing its lease. If it is dead, the lease soon expires and frees the name.
 struct CurrentHolder {
     /// The time between checks of the lease.
     static let pollInterval = Instant.TimeAmount.milliseconds(200)
@@ -19,7 +19,8 @@ struct CurrentHolder {
 
     init(name: String, lease: String) { (self.name, self.lease) = (name, lease) }
 
-    /// Whether the holder's lease still exists. Throws as soon as the lease is renewed.
+    /// Returns whether the other process's lease still exists. Throws if the lease was renewed, which shows
+    /// that the process is alive, or if the wait has timed out.
     mutating func hasLease(_ client: inout ClusterClient<CurlTransport>) throws(CommandFailure) -> Bool {
         let remaining: Instant.TimeAmount
         do throws(ClientError) {
@@ -28,7 +29,8 @@ struct CurrentHolder {
             if case .refused(let problem) = error, problem.status == 404 { return false }
             throw CommandFailure(error)
         }
-        // Allow a margin of 100 ms, because nodes disagree slightly about a lease's remaining time.
+        // An increase in the remaining time means that the lease was renewed. Allow 100 ms, because nodes
+        // disagree slightly about that time.
         let wasRenewed = minRemaining.map { remaining > $0 + .milliseconds(100) } ?? false
         guard !wasRenewed, Clock.now() < startedAt + Self.timeout else {
             throw CommandFailure(

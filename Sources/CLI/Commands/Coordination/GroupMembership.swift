@@ -1,5 +1,5 @@
-// A group membership that lasts while this program runs. It survives the failure of any node, because lease
-// renewals and assignment polls fail over.
+// Keeps this process a member of a worker group, among which the cluster divides partitions. The membership
+// survives the failure of any node, because lease renewals and assignment polls fail over.
 
 import ArgumentParser
 import CLISupport
@@ -17,16 +17,17 @@ struct GroupMembership: ~Copyable {
     private let timeToLive: Instant.TimeAmount
     private let signals: SignalSource
     private var client: ClusterClient<CurlTransport>
-    /// The generation of the last printed assignment.
+    /// The generation (version number) of the last printed partition assignment.
     private var generation: UInt64 = 0
     /// When the last successful lease renewal was sent.
     private var renewedAt: Instant
     /// When the last successful assignment poll was sent.
     private var polledAt: Instant
-    /// How long the member may keep working on a partition after the group has revoked it. It is counted from
-    /// the last poll, because the partition may have been revoked right after that poll.
+    /// The group's revocation timeout: how long a member may keep working on a partition that was revoked.
+    /// This process counts it from its last poll, because a partition may have been revoked right after that
+    /// poll.
     private var revocation = Instant.TimeAmount.zero
-    /// Whether another process has taken over the name.
+    /// Whether another process has taken over this member's name in the group.
     private var isFenced = false
 
     /// Joins the group, prints the member's assignments, and keeps the membership alive.
@@ -45,8 +46,8 @@ struct GroupMembership: ~Copyable {
             }
         }
         let requestedAt = Clock.now()
-        // With an idempotency key, a retry gets the first response (201 Created). A 200 therefore means that
-        // another process has already joined under this name.
+        // Use an idempotency key, so that a retry of this request gets the original 201 Created. A 200 then
+        // reliably means that another process has already joined under this name.
         var request = request
         let key = "join-" + hexadecimal(UInt64.random(in: 0 ... .max), digits: 16)
         request.headers.append(("Idempotency-Key", key))
@@ -101,9 +102,9 @@ struct GroupMembership: ~Copyable {
         var assignment = first
         var outage = OutageReporter()
         while !isFenced, signals.next() == nil {
-            // If the output pipe is closed, the process that works on the partitions has exited, so leave the
-            // group. After any other write error that process may still be working, so throw and let the
-            // membership expire.
+            // Print the assignment for the downstream process that works on the partitions. A closed pipe
+            // means that it has exited, so leave the group. After any other write error it may still be
+            // working, so throw and let the membership expire.
             if let line = assignment, try !Terminal.tryWrite(withTrailingNewline(line)) { break }
             assignment = nil
             do throws(ClientError) {
@@ -112,14 +113,15 @@ struct GroupMembership: ~Copyable {
                     _ = try client.renew(lease: lease)
                     renewedAt = now
                 }
-                // Keep each long poll short, so that signals are handled between polls and the poll fits into
-                // one endpoint's share of the timeout.
+                // Keep each long poll short, so that signals are handled promptly. The poll must also end
+                // within one endpoint's share of the client timeout, which is divided among the endpoints.
                 let share = client.timeout.milliseconds / Int64(client.endpoints.count)
                 assignment = try pollAssignment(wait: max(1, min(share / 2, 1_000)))
                 outage.succeeded()
             } catch {
                 if case .refused(let problem) = error, problem.status != 429 { throw CommandFailure(error) }
-                // A partition may have been revoked right after the last poll.
+                // Give up once the lease or the revocation timeout may have run out. That timeout counts from
+                // the last poll, because a partition may have been revoked right after it.
                 guard Clock.now() < min(renewedAt + timeToLive, polledAt + revocation) else {
                     throw CommandFailure(error)
                 }
@@ -138,8 +140,8 @@ struct GroupMembership: ~Copyable {
         _ = try withClientErrors { () throws(ClientError) in try client.revoke(lease: lease) }
     }
 
-    /// Polls for the assignment; nil if it is unchanged. With `wait`, in milliseconds, the node responds as
-    /// soon as it changes.
+    /// Polls for this member's partition assignment and returns it, or nil if it is unchanged. With `wait`,
+    /// the node waits up to that many milliseconds for a change.
     private mutating func pollAssignment(wait: Int64?) throws(ClientError) -> [UInt8]? {
         let requestedAt = Clock.now()
         let request = ParleyRequest(
@@ -150,12 +152,14 @@ struct GroupMembership: ~Copyable {
         guard let json = try? JSONValue(parsing: response.body), let next = json.number("generation"),
             let revocation = json.number("revocation_ms")
         else { return nil }
-        // Nodes of earlier releases omit the lease from the response, but they also never replace a member.
+        // A different lease means that another process has replaced this member. Older nodes omit the lease,
+        // but they never replace members.
         isFenced = json.text("lease").map { $0 != lease } ?? false
         guard !isFenced else { return nil }
         polledAt = requestedAt
         self.revocation = .milliseconds(Int(revocation))
-        // Leave time to try another node before all work must stop.
+        // Use a third of the shorter time limit per request, to leave time for trying another node before
+        // this member must stop working.
         client.timeout = .milliseconds(Int(min(timeToLive.milliseconds, Int64(revocation)) / 3))
         guard next > generation else { return nil }
         generation = next

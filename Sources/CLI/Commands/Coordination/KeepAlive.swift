@@ -44,8 +44,8 @@ struct KeepAlive: ~Copyable {
         self.timeToLive = timeToLive
     }
 
-    /// Starts renewing; `requestedAt` is when the lease was requested. With `isUrgent`, a command depends on
-    /// the lease, so renewals time out early enough to try other nodes.
+    /// Starts renewing a lease that was requested at `requestedAt`. Set `isUrgent` if a running command
+    /// depends on the lease: each renewal then times out early enough to try other nodes.
     mutating func begin(since requestedAt: Instant, isUrgent: Bool = true) {
         recordRenewal(at: requestedAt)
         guard isUrgent else { return }
@@ -57,15 +57,16 @@ struct KeepAlive: ~Copyable {
         renewAt = requestedAt + interval
     }
 
-    /// Renews if a renewal is due or `isDue` is set. Throws if the renewal is rejected or the lease may have
-    /// expired.
+    /// Renews the lease if its renewal time has come, or immediately if `isDue` is true. Throws if the
+    /// renewal is rejected or the lease may have expired.
     mutating func renewIfDue(
         isDue: Bool = false,
         _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
     ) throws(CommandFailure) {
         let requestedAt = Clock.now()
         guard isDue || requestedAt >= renewAt else { return }
-        // After a long pause, such as a suspended machine, stop without contacting the cluster first.
+        // The lease may already have expired, for example while the machine was suspended. Fail at once
+        // instead of waiting for the cluster.
         guard requestedAt < validUntil else {
             throw CommandFailure(
                 .unavailable, "the lease was not renewed in time: \(lastFailure ?? "this process was paused")"
@@ -108,7 +109,8 @@ struct KeepAlive: ~Copyable {
         keeping name: String,
         _ renew: (inout ClusterClient<CurlTransport>) throws(ClientError) -> Void
     ) -> Outcome {
-        // On a terminal, the command stays in the foreground process group with this program.
+        // On a terminal, keep the command in this program's foreground process group, so that Ctrl-C reaches
+        // it.
         let isOnTerminal = isatty(STDIN_FILENO) == 1
         var command: SupervisedCommand
         do throws(SystemError) {

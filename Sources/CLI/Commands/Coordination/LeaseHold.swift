@@ -76,7 +76,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
                 try hold(lease, &keepAlive)
             }
         } catch {
-            // Clean up after any failure. If the revocation fails too, the lease expires.
+            // Revoke the lease after any failure. If the revocation fails too, the lease expires by itself.
             _ = try? keepAlive.client.revoke(lease: lease.id)
             throw error
         }
@@ -130,7 +130,8 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
 }
 
 extension KeepAlive {
-    /// Waits until a key left by an earlier process has expired. Throws if its owner is still alive.
+    /// Waits until a leased key left by an earlier process has expired. Throws if that process is still
+    /// renewing the key's lease.
     fileprivate mutating func waitUntilFree(_ key: [UInt8], _ name: String) throws {
         while let found = try withClientErrors({ () throws(ClientError) in try client.get(key, metadata: true)
         }) {

@@ -271,7 +271,7 @@ protocol LockKindSubcommand: ParsableCommand {
     static var noun: String { get }
     /// The table layout for listing locks of this kind.
     static var table: Table { get }
-    /// The name of the subcommand and the endpoint that release the lock.
+    /// The verb that releases this kind of lock, used as both the subcommand name and the URL path segment.
     static var release: String { get }
 }
 

@@ -27,7 +27,8 @@ func watchLockState(
     var last: [UInt8] = []
     try withClientErrors { () throws(ClientError) in
         try stream.follow(pause: pauseBeforeReconnecting, reporting: reportConnection) { line in
-            // Skip heartbeats, and an unchanged state at the start of a new stream.
+            // Skip heartbeat lines, which have no `name`. Also skip a repeated state, which a reconnected
+            // stream starts with.
             guard line.json["name"] != nil, line.bytes != last else { return true }
             last = line.bytes
             Terminal.write(line.bytes + [10])

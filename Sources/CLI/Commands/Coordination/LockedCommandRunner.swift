@@ -60,7 +60,8 @@ struct LockedCommandRunner: ~Copyable {
     private let options: LockedCommandOptions
     private var keepAlive: KeepAlive
     private let reaper: ProcessReaper
-    /// Sends the acquire requests. Its short timeout leaves time to renew the lease and to handle signals.
+    /// A separate client for acquire requests. Its timeout is short, so that the lease can be renewed and
+    /// signals handled between attempts.
     private var acquireClient: ClusterClient<CurlTransport>
 
     /// The lease's TTL. It is slightly longer than `--ttl`, so that if this program is killed, its command
@@ -179,7 +180,8 @@ struct LockedCommandRunner: ~Copyable {
         }
     }
 
-    /// Revokes the lease, which releases the lock. If that fails, the lease expires.
+    /// Revokes the lease, which releases the lock. If the request fails, the lock is released when the lease
+    /// expires.
     private mutating func release(_ lease: String) {
         do throws(ClientError) {
             _ = try keepAlive.client.revoke(lease: lease)

@@ -15,7 +15,7 @@ struct ChangeRunner {
         reaper = try startReaper()
     }
 
-    /// Runs the command for each change in a line, in order.
+    /// Runs the command once for each change in one line of the watch stream, in order.
     func run(_ line: JSONValue) {
         for item in line.items("items") ?? [] { run("item", item, item.number("revision") ?? 0) }
         for event in line.items("events") ?? [] {

@@ -70,7 +70,7 @@ private struct ExportRun {
             for row in page.rows { lines += row.serialized() + [10] }
             count += page.rows.count
             try write(lines)
-            // Count the keys only if progress is being shown.
+            // Counting all keys costs an extra request, so do it only when the progress line needs the total.
             if total == nil, progress.isDue { total = countAll() }
             progress.show("exported", count, of: total, "keys")
             cursor = page.items.isEmpty ? nil : page.next

@@ -47,10 +47,10 @@ struct Import: ParsableCommand, AcceptsRawBytes {
     }
 }
 
-/// Sends lines in batches through any available node. Keys with a lease are sent one by one, because the
-/// cluster applies each as a separate command.
+/// Imports NDJSON lines, many per request, through any available node. A key with a lease gets its own
+/// request, because the cluster applies each such key as a separate command.
 private struct ImportRun {
-    /// The approximate maximum size of a batch.
+    /// The approximate maximum size of one import request's body, in bytes.
     private static let maxBatchBytes = 256 << 10
     /// The maximum line length. It is larger than the line for any value that can be stored.
     private static let maxLineBytes = 16 << 20
@@ -102,7 +102,8 @@ private struct ImportRun {
         guard line.count < Self.maxLineBytes else {
             return fail(number, "the line exceeds the maximum size of a key and value")
         }
-        // Send the lines in file order: a key may appear again later, and its last value must win.
+        // A key with a lease needs its own request. Send the earlier lines first to keep the file order,
+        // because the last value of a repeated key must win.
         let needsOwnBatch = isLeased(line)
         if needsOwnBatch || batch.count + line.count > Self.maxBatchBytes { try send() }
         batch += line + [10]
@@ -144,7 +145,7 @@ private struct ImportRun {
         }
     }
 
-    /// Sends the batch, retrying while the cluster is unavailable.
+    /// Sends the buffered lines in one request, retrying while the cluster is unavailable.
     private mutating func sendWithRetries(_ key: String) throws(CommandFailure) -> ImportReport {
         let end = Clock.now() + Self.retryTimeout
         while true {

@@ -58,7 +58,8 @@ package struct ExploreOptions: ParsableArguments {
     package init() {}
 }
 
-/// The model checker's bounds from the command line. Each one overrides the same bound of the selected scope.
+/// The model checker's bounds from the command line. Each one overrides the same bound in the selected preset
+/// (scope).
 package struct ExploreBounds: ParsableArguments {
     @Option(help: ArgumentHelp("The number of nodes, from 1 to 5.", valueName: "number")) package var nodes:
         Int?

@@ -14,7 +14,7 @@ private struct ClaimedJobPart {
     var number: UInt64 = 0
     var token: UInt64 = 0
     var timeout = Instant.TimeAmount.seconds(30)
-    /// The command's standard input.
+    /// The data to pass to the command on its standard input.
     var input: [UInt8] = []
 
     init(_ response: ParleyResponse) throws(CommandFailure) {
@@ -54,7 +54,7 @@ struct JobRun: ~Copyable {
     private var stopSignal: Int32?
     private var hasConnected = false
 
-    /// Works until the job is finished; throws the exit code unless it is 0.
+    /// Processes parts until the job is finished. Throws to exit with a nonzero exit code.
     static func run(
         _ job: String, worker: String, _ command: [String], _ connection: ClientOptions
     ) throws {
@@ -163,8 +163,8 @@ struct JobRun: ~Copyable {
     private mutating func processPart(_ part: ClaimedJobPart) throws {
         let end = try runCommand(part)
         if stopSignal != nil {
-            // Release the part, so that other workers need not wait. If this request fails, the claim
-            // expires.
+            // Release this job part, so that another worker can claim it at once. If the request fails, the
+            // claim expires by itself.
             _ = try? client.perform(partRequest(part, "/release"))
             return
         }
@@ -189,8 +189,8 @@ struct JobRun: ~Copyable {
         _ = try sendWithRetries(partRequest(part, "/fail", failure.rawBytes))
     }
 
-    /// Returns the command's termination status and output; nil if another worker completed the part or the
-    /// job has finished.
+    /// Runs the command for one job part, and returns its termination status and output. Returns nil if
+    /// another worker completed the part or the job has finished.
     private mutating func runCommand(_ part: ClaimedJobPart) throws -> (TerminationStatus, TailBuffer)? {
         var process: TaskProcess
         do throws(SystemError) {

@@ -152,7 +152,7 @@ struct JobSubcommand: ParsableCommand {
         }
     }
 
-    /// The arguments that identify a claimed part.
+    /// The arguments that identify a claimed part (unit of work) of a job.
     struct ClaimedPartArguments: ParsableArguments {
         @Argument(help: "The job.") var job: String
         @Argument(help: "The part's number.") var part: UInt32

@@ -3,8 +3,8 @@ import Glibc
 import Platform
 import Primitives
 
-/// A command that runs while a lock or claim is held. If that is lost, the command gets SIGTERM, and SIGKILL
-/// after the grace period.
+/// A command that runs while this program holds a lock or a claim on a task. If the lock or claim is lost,
+/// the command gets SIGTERM, and SIGKILL after the grace period.
 ///
 /// If the command is stopped or killed, its descendants are terminated too. If it exits by itself, its
 /// background processes keep running.
@@ -29,7 +29,8 @@ struct SupervisedCommand {
         self.reaper = reaper
         let marker: String
         (number, marker) = try reaper.registerCommand()
-        // Commands can be nested, so append this marker to the inherited ones.
+        // The marker in this variable lets the reaper find the command's descendants. Supervised commands can
+        // be nested, so append it to the inherited markers.
         var environment = environment
         environment.set(ProcessTree.variable, (Environment.process[ProcessTree.variable] ?? "") + marker)
         do throws(SystemError) {
@@ -62,7 +63,8 @@ struct SupervisedCommand {
         forward(SIGTERM)
     }
 
-    /// Returns the termination status, once. Returns nil while the command runs, unless `waits` is set.
+    /// Returns the command's termination status if it has exited; only one call returns it. With `waits`,
+    /// blocks until the command exits.
     mutating func poll(waits: Bool = false) -> TerminationStatus? {
         if let termination = TerminationStatus.reap(at: process, waits: waits) {
             var wasKilled = false

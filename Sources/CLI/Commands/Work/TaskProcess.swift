@@ -46,7 +46,7 @@ struct TaskProcess: ~Copyable {
     /// Held while creating pipes and spawning, so that another thread's child does not inherit the pipes.
     private static let spawnLock = Mutex<Void>(())
 
-    /// Starts a command in a process group of its own. Its pipes wake the poller.
+    /// Starts a command in its own process group, and registers its pipes with the poller.
     static func start(
         _ arguments: [String], environment: ChildEnvironment, payload: [UInt8],
         reaper: ProcessReaper, waking poller: borrowing Poller
@@ -111,7 +111,8 @@ struct TaskProcess: ~Copyable {
         }
     }
 
-    /// Closes standard input after the payload, or when the command has closed its end.
+    /// Writes more of the payload to the command's standard input. Closes the pipe when the payload is
+    /// complete or the command has closed its end.
     private mutating func writePayload() {
         guard let number = input?.number else { return }
         while !payload.isEmpty {

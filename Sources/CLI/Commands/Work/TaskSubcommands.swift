@@ -56,7 +56,7 @@ struct TaskSubcommand: ParsableCommand {
             json.field("kind", kind)
             guard let payload else { return }
             let bytes = try readJSONArgument(payload)
-            // The payload is embedded in the request unchanged.
+            // Check that the payload is valid JSON, because it is embedded in the request unchanged.
             guard (try? JSONValue(parsing: bytes)) != nil else {
                 throw ValidationError(
                     "the payload must be JSON: put text in quotation marks, as in '\"text\"'")

@@ -43,7 +43,7 @@ final class WorkerControl: Sendable {
     }
 
     private struct State {
-        /// The number of tasks that may still be claimed.
+        /// The number of tasks that the worker may still claim before it reaches its task limit.
         var remaining: Int
         /// The number of running task threads.
         var threads: Int
@@ -86,7 +86,8 @@ final class WorkerControl: Sendable {
     /// The fatal error, if any.
     var failure: Failure? { state.withLock { $0.failure } }
 
-    /// The time until which the worker is certain to be registered. Its claims end with its registration.
+    /// The time until which the worker is certain to be registered. Its claims on tasks end when the
+    /// registration expires.
     var registeredUntil: Instant {
         get { state.withLock { $0.registeredUntil } }
         set { state.withLock { $0.registeredUntil = newValue } }

@@ -141,7 +141,8 @@ struct WorkerRun: ~Copyable {
         }
     }
 
-    /// Removes the registration, which releases any task claimed at the last moment.
+    /// Removes the worker's registration. This also releases any task that a pending long poll claimed during
+    /// shutdown.
     private mutating func deregister() {
         guard !isReplaced else { return }
         do throws(ClientError) {

@@ -15,7 +15,7 @@ struct WorkerSlot: ~Copyable {
     private let control: WorkerControl
     private let wakeUp: WakeUp
     private var poller: Poller
-    /// Claims tasks, from one node at a time.
+    /// The client for claiming tasks. It talks to one node at a time.
     private var claimClient: ClusterClient<CurlTransport>
     private var endpointIndex: Int
     /// Sends heartbeats and outcomes through any available node.
@@ -75,8 +75,8 @@ struct WorkerSlot: ~Copyable {
 
     // MARK: Claiming
 
-    /// Returns the next task and the earliest time at which its claim can have started; nil if the worker is
-    /// stopping or idle.
+    /// Claims the next task. Returns the task and a lower bound on when the claim began, or nil if the worker
+    /// is stopping or its idle timeout has passed.
     private mutating func claim() throws(CommandFailure) -> (TaskClaim, since: Instant)? {
         let end = settings.idleTimeout.map { Clock.now() + $0 } ?? .never
         while !control.isStopping {
@@ -147,7 +147,8 @@ struct WorkerSlot: ~Copyable {
         var termination = process.command.poll()
         while termination == nil {
             let next = process.command.isStopping ? process.command.killAt : claimState.renewAt
-            // Poll at least once a second: the thread that handles SIGCHLD may be blocked in a request.
+            // Check the command at least once a second, because the main thread, which relays SIGCHLD, may be
+            // blocked in a request.
             pause(until: min(next, Clock.now() + .seconds(1)))
             process.transferData()
             termination = process.command.poll()
@@ -207,7 +208,8 @@ struct WorkerSlot: ~Copyable {
     private mutating func heartbeatIfDue(_ claimState: inout Claim) -> String? {
         let requestedAt = Clock.now()
         var reason = "no heartbeat reached a node in time"
-        // After a long pause, such as a suspended machine, stop without contacting the cluster first.
+        // The claim may already have expired, for example while the machine was suspended. Report it as lost
+        // at once instead of waiting for the cluster.
         if requestedAt >= claimState.validUntil { return reason }
         if requestedAt >= claimState.renewAt {
             do throws(ClientError) {

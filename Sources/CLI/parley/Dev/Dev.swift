@@ -58,7 +58,7 @@ struct Dev: ParsableCommand {
         }
         var run = DevRun(plan: plan, restarts: restart, signals: signals, poller: poller)
         try run.run()
-        _ = lock.number  // Keeps the directory locked until here.
+        _ = lock.number  // Keeps `lock` alive until here, so that the directory stays locked.
     }
 
     /// Returns the cluster that the options describe.

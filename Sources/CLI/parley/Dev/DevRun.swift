@@ -60,7 +60,7 @@ struct DevRun: ~Copyable {
         do throws(SystemError) {
             try startAll()
         } catch {
-            // Nodes that did start stop when this process exits.
+            // No cleanup is needed: the nodes that did start stop by themselves when this process exits.
             throw CommandFailure(.failure, "cannot start the nodes: \(error)")
         }
         var ready: [Poller.Ready] = []
@@ -190,7 +190,7 @@ struct DevRun: ~Copyable {
         guard phase != .starting || line.isWarningOrError && line.level != nil else { return }
         switch line.event {
         case "leader":
-            // Print nothing when the leader is lost: the node logs a separate state transition for that, with
+            // Ignore a leader event without a leader. The node logs the loss of its leader separately, with
             // the reason.
             guard let winner = line.leader else { return }
             let leader = "\(winner) \(line.term ?? 0)"

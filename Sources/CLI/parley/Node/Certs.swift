@@ -45,7 +45,7 @@ struct Certs: ParsableCommand {
     @Flag(help: "Replace existing certificates. Running nodes reload them.")
     var renew = false
 
-    /// The CA's validity, which also limits that of the certificates.
+    /// The CA certificate's validity in days. No certificate that the CA signs is valid beyond it.
     private static let authorityDays = 3_650
 
     func run() throws {
@@ -139,7 +139,8 @@ struct Certs: ParsableCommand {
         return try Terminal.readAll(file.number, limit: 1 << 20) ?? []
     }
 
-    /// Writes the key first, so that a node that sees the new certificate also finds its key.
+    /// Writes a private key and its certificate. The key is written first, so that a node that sees the new
+    /// certificate also finds its key.
     private func write(_ pair: KeyPair, as path: String) throws(CommandFailure) {
         for (name, bytes) in [(path + ".key", pair.key), (path + ".crt", pair.certificate)] {
             try withSystemErrors("cannot write \(name)") { () throws(SystemError) in

@@ -92,14 +92,14 @@ extension Serve.Joining {
         for name in ["joining.parley", "joining"] { unlink(configuration.dataDirectory + "/" + name) }
     }
 
-    /// Asks the cluster to add this node as a member. The cluster stores a rejection under the request's
-    /// idempotency key, so each attempt uses the next key in a fixed sequence. A node that was interrupted
-    /// after it was added repeats the sequence until it reaches the key that succeeded.
+    /// Asks the cluster to add this node as a member. Reusing a rejected request's idempotency key would only
+    /// replay the rejection, so each attempt uses the next key in a fixed sequence. After an interruption,
+    /// the node repeats the sequence and so finds the key that succeeded.
     private func requestMembership(
         _ body: [UInt8], _ key: String, _ client: inout ClusterClient<CurlTransport>, _ log: Logger
     ) throws(CommandFailure) -> ParleyResponse {
-        // Include a hash of the request body in the key, because an earlier start of this node may have used
-        // other flags.
+        // Include a hash of the request body in the idempotency key, because an earlier start of this node
+        // may have sent a different request with other flags.
         let key = key + "-" + hexadecimal(fnv1a(body), digits: 16)
         var (number, waits) = (0, 0)
         while true {
@@ -119,8 +119,8 @@ extension Serve.Joining {
                 log.error(
                     "a new member needs an administrator's token in PARLEY_AUTH_TOKEN or PARLEY_TOKEN_FILE")
             }
-            // Retry `unsafe_membership`: the existing members may have just started, or may still be catching
-            // up.
+            // Retry if the cluster rejects the change as unsafe. The existing members may have just started,
+            // or may still be catching up.
             guard problem.code == "unsafe_membership", waits < 60 else {
                 throw CommandFailure(.refused(problem))
             }

@@ -255,11 +255,12 @@ struct Serve: ParsableCommand, LogsWarnings {
                 log.info($0)
             }
             _ = lines.flush(within: .seconds(1))
-            // Skip the exit handlers: they would tear down libraries that a thread which is still running
+            // Skip the exit handlers, because they would tear down libraries that a running thread still
             // uses.
             if exit == .interrupted { _exit(0) }
         } catch {
-            // If the log is blocked, writing the error message would block forever too.
+            // If the log can't be flushed, exit without an error message, because writing it would block
+            // forever too.
             guard lines.flush(within: .seconds(1)) else { _exit(ExitStatus.failure.rawValue) }
             switch error {
             case StartError.usage(let line): throw CommandFailure.usage(line)
@@ -286,7 +287,7 @@ extension LogFormat: ExpressibleByArgument {
 }
 
 extension Logger {
-    /// Logs a node event. `parley dev` parses these lines, so the metadata is part of an interface.
+    /// Logs a node event. `parley dev` parses these lines, so keep the metadata keys stable.
     fileprivate func info(_ event: NodeLogEvent) {
         switch event {
         case .listening(let url):

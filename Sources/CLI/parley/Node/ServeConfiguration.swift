@@ -53,8 +53,8 @@ extension Serve.Identity {
         var configuration = NodeConfiguration(
             name: name, listen: listen, dataDirectory: directory, members: members)
         configuration.joinURLs = joinURLs
-        // Ignore an unreadable token here, because a rejoining node needs none. A new node fails later, when
-        // it asks to be added.
+        // Ignore an unreadable token here, because an existing member needs none to rejoin. A new node does
+        // need it, and fails later when it asks to be added.
         configuration.joinAuthorization = { [url = members.first?.url] in
             try? environment.endpoints(url).first?.credentials.first?.value
         }
@@ -111,7 +111,7 @@ extension Serve.Encryption {
 }
 
 extension Serve.LogSettings {
-    /// The settings that concern the process and not the node.
+    /// Returns the settings that apply to the whole process rather than to the node.
     func processSettings(
         _ environment: Environment
     ) throws(CommandFailure) -> (format: LogFormat, exitsWithStdin: Bool) {

@@ -2,22 +2,23 @@ import Consensus
 import Primitives
 import Replication
 
-/// The leader's side of the consistency check: schedules rounds, collects the replicas' digests and computes
-/// the result.
+/// The leader's side of the replica consistency check. In each round it collects every replica's state hash
+/// (digest) at one log index, and compares them.
 struct DigestCoordinator: Sendable {
     /// The interval at which replicas are polled for their digest.
     static let pollInterval = Instant.TimeAmount.milliseconds(500)
     /// How long a replica may be silent before the round ends without it.
     static let responseTimeout = Instant.TimeAmount.seconds(3)
-    /// How long a replica may take to reach the round's index.
+    /// How long a replica may take to apply the log up to the index at which states are compared.
     static let catchUpTimeout = Instant.TimeAmount.seconds(10)
-    /// How long a replica may hash.
+    /// How long a replica may take to hash its state.
     static let hashTimeout = Instant.TimeAmount.seconds(3_600)
     /// The longest time between two rounds, however large the state is.
     static let maxInterval = Instant.TimeAmount.seconds(900)
-    /// The minimum time between the end of a round and a requested round.
+    /// The minimum delay between the end of a comparison round and the start of one that a replica requested.
     static let requestDelay = Instant.TimeAmount.milliseconds(100)
-    /// The maximum number of restarts of a round because a replica missed its index.
+    /// The maximum number of times that a comparison round is restarted because a replica had already applied
+    /// entries beyond the round's log index.
     static let maxRestarts = 3
 
     /// The leader's next action.
@@ -39,10 +40,11 @@ struct DigestCoordinator: Sendable {
     private var running: Running?
     private var count: UInt64 = 0
     private var restarts = 0
-    /// A new leader compares immediately, because it may soon send snapshots of its state.
+    /// Whether a comparison round was requested. Initially true, so that a new leader verifies its state
+    /// right away, because it may soon send snapshots of that state.
     private var isRequested = true
     private var endedAt: Instant
-    /// The index of the last round, if it was conclusive.
+    /// The log index at which the last round compared the replicas' states, if that round was conclusive.
     private var settledIndex: LogIndex?
     /// The approximate number of bytes that a round must hash.
     var stateBytes = 0
@@ -51,7 +53,8 @@ struct DigestCoordinator: Sendable {
         (self.term, self.minInterval, endedAt) = (term, minInterval, now)
     }
 
-    /// The time between scheduled rounds. It grows with the state, so that their average cost does not.
+    /// Returns the time between scheduled comparison rounds. It grows with the state's size, to keep the
+    /// average cost of hashing constant.
     func interval(isIdle: Bool) -> Instant.TimeAmount {
         let forSize = Instant.TimeAmount.milliseconds(stateBytes / 500)
         return min(max(isIdle ? minInterval * 2 : minInterval, forSize), Self.maxInterval)
@@ -61,13 +64,13 @@ struct DigestCoordinator: Sendable {
     func deadline(at now: Instant) -> Instant {
         if let running { return running.nextPoll }
         if isRequested { return endedAt + Self.requestDelay }
-        // Once the shorter interval has passed, the next round starts when the log grows, so check for that
-        // periodically.
+        // An idle cluster waits longer between rounds. Once the non-idle interval has passed, poll
+        // periodically, so that a round starts if the log has grown.
         let due = endedAt + interval(isIdle: false)
         return due > now ? due : now + minInterval
     }
 
-    /// Records a replica's request for a round later than `round`.
+    /// Records a replica's request for a state comparison later than `round`.
     mutating func request(after round: DigestRound) {
         if running.map({ $0.round <= round }) ?? true { isRequested = true }
     }
@@ -76,7 +79,8 @@ struct DigestCoordinator: Sendable {
     mutating func receive(_ report: DigestReport, in round: DigestRound, at now: Instant) {
         guard running?.round == round,
             let position = running?.reports.firstIndex(where: { $0.report.node == report.node }),
-            // A late response to an earlier poll must not replace the digest.
+            // Keep a digest that has already arrived: a delayed response to an earlier poll must not
+            // overwrite it.
             running?.reports[position].report.digest == nil
         else { return }
         running?.reports[position] = (report, now)
@@ -105,8 +109,8 @@ struct DigestCoordinator: Sendable {
         return .poll(current.round, awaited.map(\.report.node))
     }
 
-    /// Starts a round at the leader's last log index. No replica can have applied entries beyond that index,
-    /// and the poll is sent before any later entries.
+    /// Starts a comparison round at the leader's last log index. No replica can be past that index yet, and
+    /// the request to hash is sent before any later entries.
     private mutating func begin(
         at now: Instant, _ lastIndex: LogIndex, _ configuration: Configuration
     ) -> Action {
@@ -144,7 +148,8 @@ struct DigestCoordinator: Sendable {
         let comparison = DigestComparison(
             round: current.round, reports: reports,
             majority: Self.majority(of: reports, in: current.configuration))
-        // An unreachable replica does not need an early round: it requests one when it restarts.
+        // An unreachable replica does not make the round inconclusive, because that replica requests a new
+        // round when it restarts.
         let isSettled =
             !comparison.hasMismatch && reports.allSatisfy { $0.digest != nil || $0.status == .unreachable }
         (running, endedAt, settledIndex) = (nil, now, isSettled ? current.round.index : nil)
@@ -152,7 +157,8 @@ struct DigestCoordinator: Sendable {
     }
 
     /// Returns the majority digest: one reported by a quorum of the voters and by more than half of all
-    /// replicas that reported a digest. The second condition keeps a sole voter from overruling its learner.
+    /// replicas that reported a digest. With one voter and one learner, the second condition keeps the voter
+    /// from deciding alone.
     static func majority(of reports: [DigestReport], in configuration: Configuration) -> UInt64? {
         let digests = reports.compactMap(\.countedDigest)
         return digests.first { digest in

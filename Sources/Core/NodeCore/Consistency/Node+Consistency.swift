@@ -1,6 +1,6 @@
-// Each replica's side of the consistency check. The leader picks a log index, each replica hashes a frozen
-// copy of its state at that index, and the leader broadcasts the table of digests. Nothing is written to the
-// log, so an idle cluster does not grow.
+// Each replica's side of the consistency check. The leader picks a log index, each replica hashes an
+// immutable copy of its state at that index, and the leader broadcasts all the hashes. The check writes no
+// log entries, so an idle cluster's log does not grow.
 import Consensus
 public import Primitives
 public import Replication
@@ -12,16 +12,16 @@ public enum ConsistencyEffect: Sendable {
     case hash(Keyspace, DigestRound)
     /// Stop hashing and release the state.
     case cancel
-    /// A round has ended. The node has already acted on the result.
+    /// A comparison of the replicas' state hashes has ended. The node has already acted on the result.
     case compared(DigestComparison)
 }
 
 /// A node's state of the consistency check.
 public struct ConsistencyState: Sendable {
-    /// How often a node repeats its request for a round.
+    /// How often a node repeats its request that the leader compare the replicas' states.
     static let requestInterval = Instant.TimeAmount.milliseconds(500)
 
-    /// The latest known round.
+    /// The latest known round of the consistency check.
     public fileprivate(set) var round = DigestRound.zero
     /// The last comparison that found a mismatch but no majority digest. It is kept until the same replicas
     /// are compared again.
@@ -33,18 +33,18 @@ public struct ConsistencyState: Sendable {
 
     /// When ``Node/advanceConsistency(_:_:)`` is due.
     var deadline: Instant
-    /// This replica's progress in `round`; nil once that has ended.
+    /// This replica's progress in the comparison `round`; nil once the round has ended.
     fileprivate var status: DigestReport.Status?
-    /// The leader that runs `round`.
+    /// The leader that coordinates the comparison `round`.
     fileprivate var leader: NodeID?
     /// The latest round whose result has arrived.
     fileprivate var ended = DigestRound.zero
-    /// The node needs a round later than this one. At startup it needs one to verify the state that it
-    /// loaded.
+    /// If set, the node requests a comparison round later than this one. It is set at startup, to verify the
+    /// state loaded from disk.
     fileprivate var wantedAfter: DigestRound? = .zero
     fileprivate var nextRequest = Instant.zero
-    /// The coordinator, present only on the leader. It is stored in an array to keep it on the heap, because
-    /// `Node` values are copied.
+    /// The comparison coordinator: one element on the leader, otherwise empty. An array keeps it on the heap,
+    /// which makes `Node` values cheaper to copy.
     fileprivate var coordinator: [DigestCoordinator] = []
 
     init(isEnabled: Bool) { deadline = isEnabled ? .zero : .never }
@@ -52,7 +52,7 @@ public struct ConsistencyState: Sendable {
     /// Schedules the consistency check for the next loop iteration.
     mutating func wake() { deadline = .zero }
 
-    /// Requests a new round.
+    /// Requests a new comparison of the replicas' states.
     mutating func request() {
         (wantedAfter, nextRequest) = (round, .zero)
         wake()
@@ -60,12 +60,14 @@ public struct ConsistencyState: Sendable {
 }
 
 extension Node {
-    /// Whether the cluster's format level allows comparisons.
+    /// Whether the cluster's agreed format level (feature version) supports comparing the replicas' state
+    /// hashes.
     public var canCompareStates: Bool {
         max(replica.keyspace.agreedLevel, replica.limits.minLevel) >= .stateDigests
     }
 
-    /// Requests a comparison. Its result is the first one with a round later than the returned one.
+    /// Requests a comparison of the replicas' states and returns the current round. The first result with a
+    /// later round answers the request.
     public mutating func requestComparison() -> DigestRound {
         consistency.request()
         return consistency.round
@@ -74,13 +76,15 @@ extension Node {
     /// Changes the state without a log entry, to test the consistency check.
     package mutating func injectDivergence(_ value: UInt8) { replica.injectDivergence(value) }
 
-    /// Lets a new leader start coordinating, and requests a comparison after a snapshot is installed.
+    /// Updates the consistency check after a replica effect: a new leader starts coordinating, and an
+    /// installed snapshot triggers a comparison.
     mutating func followConsistency(after effect: ReplicaEffect) {
         guard replica.limits.digestInterval != nil else { return }
         if case .replaced = effect { consistency.request() } else { consistency.wake() }
     }
 
-    /// Runs before the replica is flushed, so that a poll is sent ahead of this iteration's entries.
+    /// Advances the consistency check. Call it before the replica is flushed, so that peers receive the
+    /// request to hash before this event loop iteration's new entries.
     mutating func advanceConsistency(_ now: Instant, _ wall: WallTime) {
         guard let interval = replica.limits.digestInterval, !isRemoved else {
             return consistency.deadline = .never
@@ -98,7 +102,7 @@ extension Node {
         sendRequest(now, wall)
         var deadline = consistency.wantedAfter == nil ? .never : consistency.nextRequest
         if isLeader {
-            // A single node has nothing to compare, unless its digest was requested.
+            // A single node has no peer to compare with, so it hashes its state only on request.
             if links.isEmpty, consistency.wantedAfter == nil {
                 deadline = now + interval
             } else {
@@ -113,7 +117,8 @@ extension Node {
     private mutating func sendRequest(_ now: Instant, _ wall: WallTime) {
         guard let round = consistency.wantedAfter, now >= consistency.nextRequest else { return }
         consistency.nextRequest = now + ConsistencyState.requestInterval
-        // A replica that is catching up or has no contact with the leader would only cause useless rounds.
+        // Request a comparison only while this replica is up to date and in contact with the leader.
+        // Otherwise it could not take part.
         guard let leader = replica.raft.leader, let current = replica.currentAsOf,
             now - current < DigestCoordinator.responseTimeout
         else { return }
@@ -123,7 +128,8 @@ extension Node {
     private mutating func coordinate(_ now: Instant, _ wall: WallTime) {
         let (lastIndex, configuration) = (replica.raft.lastIndex, replica.raft.configuration)
         consistency.coordinator[0].stateBytes = replica.keyspace.checkpointBytes
-        // The leader's own report arrives at once, and may end the round.
+        // Loop, because the leader's own report is delivered synchronously and may complete the comparison
+        // round.
         while let action = consistency.coordinator[0].advance(
             at: now, lastIndex: lastIndex, configuration: configuration)
         {
@@ -194,9 +200,10 @@ extension Node {
         replica.freeze(at: nil, into: &replicaEffects)
     }
 
-    /// Starts hashing, once the replica has reached the round's index.
+    /// Starts hashing the state, once the replica has applied the log up to the comparison's index.
     mutating func hash(_ keyspace: Keyspace) {
-        // The round may have been replaced later in the same loop iteration.
+        // Check the index, because a newer comparison round may have started since this copy of the state was
+        // taken.
         var isAtRoundIndex = keyspace.appliedIndex == consistency.round.index
         if isPlanted(.freezesAtEndOfTurn) { isAtRoundIndex = true }
         guard consistency.status != nil, isAtRoundIndex else { return }
@@ -220,8 +227,8 @@ extension Node {
 
     private mutating func conclude(_ comparison: DigestComparison, _ now: Instant, _ wall: WallTime) {
         guard comparison.round >= consistency.round, comparison.round > consistency.ended else { return }
-        // The result may list a digest from before this node restarted, and the node's data may have been
-        // replaced since.
+        // Check that the result lists this node's current digest. It could list one from before a restart,
+        // and the node's data may have been replaced since.
         let listed = comparison.reports.first { $0.node == localID }?.digest
         let participated =
             comparison.round == consistency.round && listed.map { consistency.status == .digest($0) } == true
@@ -252,7 +259,8 @@ extension Node {
         if comparison.hasMismatch {
             consistency.undecided = comparison.majority == nil ? comparison : nil
         } else if let earlier = consistency.undecided {
-            // Stopping one of two differing replicas does not resolve the mismatch.
+            // Keep the earlier mismatch on record until every replica involved reports a digest again.
+            // Stopping one of the replicas does not resolve it.
             let involved = earlier.reports.filter { $0.countedDigest != nil }.map(\.node)
             let isOpen = comparison.reports.contains { involved.contains($0.node) && $0.digest == nil }
             if !isOpen { consistency.undecided = nil }

@@ -1,13 +1,13 @@
 import Primitives
 public import WAL
 
-/// The file that keeps a node out of service across restarts. Only its presence matters, so it works on a
-/// full disk and when corrupt. The text is for operators.
+/// A marker file that keeps a node out of service across restarts. Only the file's presence matters, so it
+/// works even if it is corrupt or the disk is too full for its text, which is meant for operators.
 public enum OutOfServiceMarker {
     private static let diverged = "diverged", foreignHistory = "foreign-history"
 
-    /// Returns the recorded reason, or nil if there is no marker. An unreadable divergence index is returned
-    /// as zero.
+    /// Returns why the node is out of service, or nil if there is no marker file. If the log index of a
+    /// divergence can't be read, it is returned as zero.
     public static func read<D: Disk>(from directory: String, on disk: D) throws(DiskError) -> OutOfService? {
         let names = try disk.list(directory)
         guard names.contains(diverged) else {
@@ -21,7 +21,7 @@ public enum OutOfServiceMarker {
         return .diverged(at: LogIndex(UInt64(String(decoding: digits, as: UTF8.self)) ?? 0))
     }
 
-    /// Creates the marker durably. Returns false for a transient reason, which gets no marker.
+    /// Creates the marker file durably. For a transient reason, writes nothing and returns false.
     public static func write<D: Disk>(
         _ reason: OutOfService, to directory: String, on disk: D
     ) throws(DiskError) -> Bool {

@@ -1,7 +1,7 @@
 public import Primitives
 
-// The replicated users, roles and tokens. They are stored as rows and also cached in decoded form, because
-// every request reads them.
+// The replicated users, roles and tokens. They are stored as rows of the coordination state. A decoded copy
+// is also cached, because every request reads them.
 
 /// Secret bytes that are hidden from descriptions and reflection, so that they cannot be logged by accident.
 public struct Redacted: Hashable, Sendable, CustomStringConvertible, CustomDebugStringConvertible,
@@ -72,7 +72,7 @@ public struct AccessToken: Sendable, Equatable {
     public package(set) var name = ""
     /// The roles that the token is restricted to, or nil for all of the user's roles.
     public package(set) var roles: [String]?
-    /// The resources that the token is restricted to, or nil for all resources.
+    /// A grant that restricts the token to certain resources, or nil if the token covers all resources.
     public package(set) var scope: Grant?
     /// The time at which the token expires, or nil if it never does.
     public package(set) var expiresAt: WallTime?
@@ -95,17 +95,19 @@ public struct Principal: Hashable, Sendable {
     /// Creates a principal.
     public init(user: String, token: String? = nil) { (self.user, self.token) = (user, token) }
 
-    /// Parses the format of ``text``.
+    /// Parses `user` or `user:token`, the format of ``text``.
     public init(_ text: String) {
         let colon = text.utf8.firstIndex(of: UInt8(ascii: ":"))
         user = String(text[..<(colon ?? text.endIndex)])
         token = colon.map { String(text[text.utf8.index(after: $0)...]) }
     }
 
-    /// The encoding used in commands: `user` or `user:token`. User names cannot contain a colon.
+    /// The principal as it is encoded in commands: `user` or `user:token`. This is unambiguous because user
+    /// names cannot contain a colon.
     public var text: String { token.map { "\(user):\($0)" } ?? user }
 
-    /// The principal for commands that a node issues itself. User names cannot contain a slash.
+    /// The principal for commands that a node issues itself. No real user can have this name, because user
+    /// names cannot contain a slash.
     public static let node = Principal(user: "/node")
 }
 
@@ -113,7 +115,7 @@ public struct Principal: Hashable, Sendable {
 public struct Access: Sendable {
     /// Whether access control is enforced.
     public internal(set) var isEnabled = false
-    /// Incremented on every change.
+    /// A counter that is incremented on every change to the access control state.
     public internal(set) var version: UInt64 = 0
     /// The users by name.
     public internal(set) var users: [String: AccessUser] = [:]
@@ -128,7 +130,7 @@ public struct Access: Sendable {
     /// their own.
     public internal(set) var limits: [String: RateLimits] = [:]
 
-    /// Whether any user exists. If so, at least one is an administrator.
+    /// Whether the first user has been created. From then on, at least one user is an administrator.
     public var isBootstrapped: Bool { !users.isEmpty }
 
     /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@`.
@@ -142,9 +144,9 @@ public struct Access: Sendable {
             }
     }
 
-    /// Returns a principal's permissions, or nil if the principal is unknown or its token has expired. When
-    /// applying a command, pass the cluster's agreed format level as `level`. All other callers use the rules
-    /// of the newest level.
+    /// Returns a principal's permissions, or nil if the principal is unknown or its token has expired.
+    /// `level` selects the version of the permission rules: when applying a command, pass the cluster's
+    /// agreed format level, so that all replicas decide alike.
     public func permissions(
         of principal: Principal, at time: WallTime, level: FormatLevel = .newest
     ) -> Permissions? {
@@ -164,7 +166,7 @@ public struct Access: Sendable {
     public func role(_ name: String) -> AccessRole? { name == AccessRole.administrator ? .full : roles[name] }
 
     private func grants(of names: [String]) -> [Grant] {
-        // Most users have one role, so avoid copying its list.
+        // Most users have exactly one role. In that case, return the role's grants without copying them.
         names.count == 1 ? role(names[0])?.grants ?? [] : names.flatMap { role($0)?.grants ?? [] }
     }
 
@@ -210,12 +212,12 @@ public struct Permissions: Sendable, Equatable {
         }
     }
 
-    /// Whether a denial covers this name.
+    /// Returns whether a deny rule forbids the permission on the named resource.
     func denies(_ permission: Permission, _ kind: ResourceKind, _ name: [UInt8]) -> Bool {
         grants.contains { $0.isDenial && $0.applies(permission, kind) && $0.names.contains(name) }
     }
 
-    /// Whether a denial covers a name that Unicode treats as equal to this one.
+    /// Returns whether a deny rule forbids the permission on a Unicode-equivalent spelling of `name`.
     func deniesEquivalent(of name: [UInt8], _ permission: Permission, _ kind: ResourceKind) -> Bool {
         grants.contains { grant in
             guard grant.isDenial, grant.applies(permission, kind) else { return false }
@@ -226,8 +228,8 @@ public struct Permissions: Sendable, Equatable {
         }
     }
 
-    /// Returns whether the principal's permissions on other resources, such as locks, imply access to the
-    /// leases that those resources are attached to.
+    /// Returns whether the permission on leases is implied by a permission on keys, locks or other resources
+    /// that can be attached to a lease.
     private func includesLeases(_ permission: Permission) -> Bool {
         guard permission == .read || permission == .acquire,
             !denies(permission, .leases, Lease.generatedPrefix)
@@ -238,10 +240,9 @@ public struct Permissions: Sendable, Equatable {
             || permission == .read && allows(.read, .kv, .some)
     }
 
-    /// Returns whether a grant gives access to a lease even if another user owns it. To use such a lease, the
-    /// grant must name it: the patterns `leases` and `leases:l-*` only allow a user to have its own leases.
-    /// To read the lease, any matching grant of `read`, `watch` or `admin` is enough, but a grant of
-    /// `acquire` alone must name it too.
+    /// Returns whether a grant gives access to a lease even if another user owns the lease. The grant must
+    /// name the lease: broad patterns (`leases`, `leases:l-*`) cover only the user's own leases. For reading,
+    /// a broad grant of `read`, `watch` or `admin` is also enough.
     func sharesLease(_ id: String, for permission: Permission) -> Bool {
         grants.contains { grant in
             guard !grant.isDenial, grant.applies(permission, .leases), grant.names.contains(id.utf8) else {
@@ -273,7 +274,8 @@ public enum ResourceScope: Sendable, Hashable {
     case name([UInt8])
     /// All resources whose names are in this range.
     case all(KeyRange)
-    /// The caller needs the permission on at least one resource. The others are filtered out of the result.
+    /// At least one resource of the kind. Used for listings, which omit the resources that the caller may not
+    /// access.
     case some
 
     /// All resources of the kind.
@@ -394,7 +396,8 @@ extension Keyspace {
 
     /// Removes the matching tokens and all tokens derived from them.
     mutating func removeTokens(where shouldRemove: (AccessToken) -> Bool) {
-        // The order does not affect the state, because each token is a separate row.
+        // The dictionary's iteration order differs between replicas. That is harmless here, because the same
+        // token rows are removed in any order.
         var toRemove = access.tokens.values.filter(shouldRemove).map(\.id)
         let children = Dictionary(grouping: access.tokenParents, by: \.value)
         while let id = toRemove.popLast() {
@@ -406,7 +409,7 @@ extension Keyspace {
         }
     }
 
-    /// Increments the version, and optionally enables or disables access control.
+    /// Increments `Access.version`, and optionally enables or disables access control.
     mutating func recordAccessChange(isEnabled: Bool? = nil) {
         access.isEnabled = isEnabled ?? access.isEnabled
         access.version += 1

@@ -1,5 +1,5 @@
-// Actions on users, roles and tokens. The node that received the request has already generated the hashes,
-// ids and secrets.
+// Actions (replicated commands) on users, roles and tokens. The node that received the request has already
+// generated the password hashes, token ids and secrets.
 
 package import Primitives
 
@@ -35,7 +35,7 @@ extension AccessAction {
 package struct AccessChange: ActionResult, FieldCodable {
     package static let code = ActionCode(53)
     package var name = "", isNew = false
-    /// For a token, its user and expiry time.
+    /// If the resource is a token, the user that owns it and its expiry time.
     package var user = "", expiresAt: WallTime?
     package init() {}
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -244,8 +244,8 @@ package struct CreateToken: AccessAction {
         var new = token
         if let parent { try new.restrict(to: parent, at: state.lastTime) }
         let created = try state.createToken(new, for: user)
-        // Link the new token to its parent only if the parent expires. A non-expiring token must be able to
-        // create a replacement that survives its own revocation.
+        // A linked token is revoked together with its parent (the token that created it). Link only to a
+        // parent that expires, so that a permanent token can create its own replacement and then be revoked.
         if let parent, parent.expiresAt != nil { state.setParent(parent.id, ofToken: token.id) }
         state.recordAccessChange()
         return created
@@ -253,7 +253,7 @@ package struct CreateToken: AccessAction {
 }
 
 extension NewToken {
-    /// Limits a token to the lifetime and the permissions of the token that creates it.
+    /// Limits this new token to the lifetime and permissions of `parent`, the token that creates it.
     fileprivate mutating func restrict(to parent: AccessToken, at time: WallTime) throws(Rejection) {
         let denied = Rejection.access(.denied(user: parent.user, .admin, .auth, name: []))
         if let end = parent.expiresAt {
@@ -282,7 +282,7 @@ package struct RevokeToken: AccessAction {
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         let principal = authorizer.principal
         let isOwn = state.access.tokens[id].map { $0.user == principal.user } ?? true
-        // A restricted token may revoke only itself.
+        // A token with restricted roles or scope may revoke only itself, not the user's other tokens.
         let isUnrestricted =
             principal.token.map { $0 == id || state.access.tokens[$0]?.isUnrestricted == true } ?? true
         return isOwn && isUnrestricted ? [] : [RequiredPermission(.admin, .auth)]

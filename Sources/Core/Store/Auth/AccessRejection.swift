@@ -22,7 +22,8 @@ public enum AccessRejection: Error, Sendable, Equatable {
     case builtInRole
     /// The change would lock out all administrators.
     case lastAdministrator
-    /// The given maximum count has been reached.
+    /// The maximum number of users, roles, tokens or similar items has been reached. The value is that
+    /// maximum.
     case tooMany(Int)
     /// Some node runs a release that does not support users.
     case unsupportedByCluster

@@ -1,9 +1,9 @@
 import Primitives
 
-// A read on behalf of a principal uses a copy of the state that hides the keys that the principal may not
-// read. The same filter therefore applies to listings, diffs, NDJSON pages and the initial state of a watch.
+// Reads on behalf of a user go through a copy of the state that hides the keys that the user may not read.
+// Listings, diffs, NDJSON pages and the initial state of a watch all share this one filter.
 
-/// The principal on whose behalf a copy of the state is read.
+/// The principal that reads a restricted copy of the keyspace, and the keys that the copy shows.
 struct AuthorizedReader: Sendable {
     let authorizer: Authorizer
     /// The keys that the principal may read.
@@ -26,12 +26,13 @@ extension Keyspace {
             ?? ReadableRanges([], without: [])
     }
 
-    /// Returns whether the reader of this copy may see a key.
+    /// Returns whether a key is visible in this copy of the keyspace, which may be restricted to one
+    /// principal's keys.
     public func isReadable(_ key: some Sequence<UInt8>) -> Bool {
         authorizedReader?.keys.contains(key) ?? true
     }
 
-    /// Returns the parts of a range that the reader may see, in iteration order.
+    /// Returns the subranges of `range` that the reading principal may see, in iteration order.
     func readableParts(of range: KeyRange, descending: Bool = false) -> [KeyRange] {
         guard let authorizedReader else { return range.isEmpty ? [] : [range] }
         let parts = authorizedReader.keys.parts(of: range)
@@ -42,10 +43,12 @@ extension Keyspace {
 // MARK: - Users, roles and tokens
 
 extension Keyspace {
-    /// The principal that reads this copy, or nil if the copy is unrestricted.
+    /// The principal whose permissions filter reads from this copy of the keyspace, or nil if reads are not
+    /// filtered.
     package var reader: Principal? { authorizedReader?.authorizer.principal }
 
-    /// Returns whether the reader has a permission. Always true for an unrestricted copy.
+    /// Returns whether the principal that reads this copy of the keyspace has a permission. Always true if
+    /// the copy is not restricted to a principal.
     package func allowsReader(_ requirement: RequiredPermission) -> Bool {
         authorizedReader?.authorizer.allows(requirement) ?? true
     }
@@ -74,7 +77,8 @@ extension Keyspace {
         return tokens
     }
 
-    /// Returns an unexpired token if the reader may see it.
+    /// Returns the token with this id, or nil if it is unknown, has expired or is hidden from the calling
+    /// user.
     package func token(_ id: String) -> AccessToken? {
         guard let token = access.tokens[id], token.expiresAt.map({ lastTime < $0 }) ?? true else {
             return nil

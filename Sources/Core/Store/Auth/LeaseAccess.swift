@@ -4,10 +4,11 @@ import Primitives
 // sequential and easy to guess, so knowing an id does not authorize a caller.
 
 extension Limits {
-    /// The maximum number of a lease's keys, and of its held resources (such as locks), that authorization
-    /// checks. Revoking a lease checks all of them. Changing this value would make replicas diverge.
+    /// To authorize access to a lease, at most this many of its keys and this many of its held resources
+    /// (such as locks) are checked. Only revocation checks them all. Changing this value would make replicas
+    /// diverge.
     fileprivate static let sampledLeaseContents = 64
-    /// The maximum number of unreadable leases that one page of a listing skips.
+    /// One page of a lease listing skips at most this many leases that the caller may not read.
     fileprivate static let scannedLeases = 10_000
 }
 
@@ -61,7 +62,8 @@ extension Coordination {
         remove(RowKey(.leaseOwner, id))
     }
 
-    /// Returns the user that will own the lease created when the waiter acquires its lock.
+    /// Returns the user that queued this lock waiter. That user will own the lease that is created when the
+    /// waiter acquires the lock.
     func owner(ofWaiter row: RowKey) -> String? { value(RowKey(ownerOfWaiter: row)) }
 
     mutating func setOwner(_ user: String?, ofWaiter row: RowKey) {
@@ -74,8 +76,8 @@ extension Coordination {
 // MARK: - Permissions
 
 extension Keyspace {
-    /// Returns the permissions required to read a lease (`.read`), or to renew it and attach to it
-    /// (`.acquire`). If the caller is not allowed, the result includes a permission that it lacks.
+    /// Returns the permissions required to read a lease (`.read`), or to renew it and attach resources to it
+    /// (`.acquire`). To deny access, it returns a permission that the caller lacks.
     package func requiredPermissions(to permission: Permission, lease id: String, by authorizer: Authorizer)
         -> [RequiredPermission]
     {
@@ -91,8 +93,8 @@ extension Keyspace {
         }
         let owner = coordination.owner(ofLease: id)
         let isOwn = owner == authorizer.principal.user
-        // A lease created before owners were recorded, or before authentication was enabled, is authorized by
-        // its id.
+        // A permission on the lease's id is enough if the caller owns the lease, or if the lease has no
+        // recorded owner (it predates owner tracking or authentication).
         if isOwn || owner == nil && !lease.isPrivate, authorizer.allows(byID) { return [byID] }
         let lacking = authorizer.allows(byID) ? asAdministrator : byID
         guard Lease.isGenerated(id) else { return [lacking] }
@@ -126,7 +128,7 @@ extension Keyspace {
     /// a lease, including those that other users attached.
     func missingPermissions(toEndContentsOf id: String, by authorizer: Authorizer) -> [RequiredPermission] {
         var needs: [RequiredPermission] = []
-        // A lease can have many keys, so stop at the first forbidden one.
+        // A lease can have many keys, so stop at the first key that the caller may not delete.
         forEachKey(ofLease: id) { row in
             guard unsafe (try? authorizer.require(.write, row.record.key)) == nil else { return true }
             needs.append(RequiredPermission(.write, .kv, .name(row.key)).concealed)
@@ -144,15 +146,15 @@ extension Keyspace {
 // MARK: - Reads
 
 extension Keyspace {
-    /// Returns the reason that the reader may not see a lease, or nil if it may.
+    /// Returns the reason that the calling user may not read a lease, or nil if the read is allowed.
     package func readerDenial(ofLease id: String) -> AccessRejection? {
         authorizedReader.flatMap {
             $0.authorizer.rejection(of: requiredPermissions(to: .read, lease: id, by: $0.authorizer))
         }
     }
 
-    /// Returns a lease as the caller may see it. A lease's name and metadata often reveal which resources are
-    /// attached to it, so both are omitted unless the caller may read those resources.
+    /// Returns the lease, with its name and metadata removed unless the caller may read the resources
+    /// attached to the lease. Those two fields often reveal the names of the resources.
     package func redacted(_ lease: Lease) -> Lease {
         guard let authorizer = authorizedReader?.authorizer else { return lease }
         let holds = holds(ofLease: lease.id, limit: Limits.sampledLeaseContents)

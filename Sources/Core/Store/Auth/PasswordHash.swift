@@ -7,7 +7,7 @@ package struct PasswordHash: Sendable, Equatable {
     package var cost = 14, blockSize = 8, parallelism = 5
     package var salt: [UInt8], hash: [UInt8]
 
-    /// Uses the default cost parameters.
+    /// Creates a password hash with the default scrypt cost parameters.
     package init(salt: [UInt8], hash: [UInt8]) { (self.salt, self.hash) = (salt, hash) }
 
     /// Parses a hash. Returns nil if it is malformed or too expensive to verify.
@@ -34,7 +34,7 @@ package struct PasswordHash: Sendable, Equatable {
             || memoryBytes * parallelism > standard.memoryBytes * standard.parallelism
     }
 
-    /// The default parameters.
+    /// An empty hash that carries the default scrypt cost parameters.
     package static let standard = PasswordHash(salt: [], hash: [])
 
     /// Returns the memory that one verification may use on a node with this memory limit.

@@ -13,18 +13,19 @@ public enum ResourceKind: UInt8, StringEnumValue {
     case queues = 6
     case barriers = 7
     case groups = 8
-    /// Tasks, named by their kind.
+    /// Tasks. A grant selects them by task kind, not by id.
     case tasks = 9
     case workers = 10
     case schedules = 11
     case jobs = 12
-    /// Named processes, with their states and inboxes. Nodes also have inboxes.
+    /// Participants (client processes registered by name), with their published states and inboxes. Also
+    /// covers the inboxes of nodes.
     case participants = 13
-    /// Events, named by their topic.
+    /// Events. A grant selects them by topic.
     case events = 14
     /// The results of requests that other users sent.
     case requests = 15
-    /// Nodes, leadership, members, history and backups.
+    /// Cluster administration: nodes, leadership, membership, revision history and backups.
     case cluster = 16
     /// Users, roles and tokens.
     case auth = 17
@@ -99,7 +100,7 @@ public struct Grant: Sendable, Hashable {
     /// Whether the permissions are denied instead of granted.
     public let isDenial: Bool
 
-    /// The matching names as a range.
+    /// The range of resource names that the grant matches.
     let names: KeyRange
     /// The granted permissions plus those that they imply. Unused for a denial.
     private let withImplied: PermissionSet

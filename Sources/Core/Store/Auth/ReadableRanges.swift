@@ -46,7 +46,8 @@ public struct ReadableRanges: Hashable, Sendable {
 }
 
 extension KeyRange {
-    /// Returns whether the range extends at least up to `name`, leaving no gap.
+    /// Returns whether the range's end is at or after `name`, so that a range starting at `name` would leave
+    /// no gap.
     fileprivate func reaches(_ name: [UInt8]) -> Bool {
         end.map { !$0.lexicographicallyPrecedes(name) } ?? true
     }
@@ -63,7 +64,7 @@ extension KeyRange {
         return KeyRange(start: start, end: end.lexicographicallyPrecedes(otherEnd) ? end : otherEnd)
     }
 
-    /// Returns the parts outside another range: at most two.
+    /// Returns the parts of this range that lie outside `other`. There are at most two.
     fileprivate func subtracting(_ other: KeyRange) -> [KeyRange] {
         guard overlaps(other) else { return [self] }
         var left = [intersection(with: KeyRange(start: [], end: other.start))]

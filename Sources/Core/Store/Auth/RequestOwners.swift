@@ -1,8 +1,8 @@
 package import Primitives
 
 // A request id consists of a time and a counter, so it can be guessed. To keep users from looking up each
-// other's requests, the id also contains a hash of the user's name. Every node can check that hash without
-// storing anything.
+// other's requests, the id also contains a hash of the sending user's name. Any node can compare that hash
+// with the caller's name without storing anything.
 
 extension RequestID {
     /// Returns the hash of a user name that is embedded in request ids. Changing this function would make
@@ -20,8 +20,9 @@ extension RequestID {
 }
 
 extension Keyspace {
-    /// Returns the reason that the reader may not see a request's outcome, or nil if it may. Earlier releases
-    /// do not tag their ids, so all outcomes are visible below ``FormatLevel/owners``.
+    /// Returns the reason that the calling user may not see a request's outcome, or nil if that is allowed.
+    /// Below the format level ``FormatLevel/owners``, request ids may lack the user's hash, so all outcomes
+    /// are visible.
     package func readerDenial(ofRequest request: RequestReference) -> AccessRejection? {
         guard case .id(let id) = request, let authorizer = authorizedReader?.authorizer,
             agreedLevel >= .owners,

@@ -7,7 +7,8 @@ public import Primitives
 /// A permission that the caller needs for a request.
 package struct RequiredPermission: Sendable, Equatable {
     package let permission: Permission, kind: ResourceKind, scope: ResourceScope
-    /// Whether the resource name was looked up in the state instead of being supplied in the request.
+    /// Whether the resource name was looked up in the state instead of being supplied in the request. An
+    /// error reveals such a name only to a caller that may read the resource.
     private(set) var isConcealed = false
 
     /// A copy of this requirement, marked as having a resource name that the caller did not supply. A
@@ -33,7 +34,7 @@ package struct RequiredPermission: Sendable, Equatable {
         self.init(permission, lock.kind.resourceKind, lock.name)
     }
 
-    /// The same permission for the resource with this name.
+    /// Returns a requirement for the same permission and resource kind, but only on the named resource.
     func scoped(to name: String) -> RequiredPermission { RequiredPermission(permission, kind, name) }
 
     /// Requires a permission on a resource pattern in grant syntax. Returns nil if the pattern is invalid or
@@ -49,8 +50,8 @@ package struct Authorizer: Sendable {
     let principal: Principal
     /// The principal's permissions, or nil if the principal is unknown.
     let permissions: Permissions?
-    /// Whether ownership, such as that of leases, is checked. False while commands are applied at a format
-    /// level below ``FormatLevel/owners``.
+    /// Whether authorization considers which user owns a resource, such as a lease. False while commands are
+    /// applied at a format level below ``FormatLevel/owners``.
     let checksOwners: Bool
 
     var isKnown: Bool { if case .some = permissions { true } else { false } }
@@ -71,9 +72,9 @@ package struct Authorizer: Sendable {
         } catch { return error }
     }
 
-    /// Also checks deny rules against Unicode-equivalent spellings of the name. Nodes look up topics, inboxes
-    /// and task kinds as Swift strings, which treat such spellings as equal. Do not call this when applying
-    /// commands: Unicode tables vary by release.
+    /// Throws if a deny rule matches a Unicode-equivalent spelling of the resource name. Nodes treat such
+    /// spellings as the same topic, inbox or task kind. Do not call this when applying commands: Unicode
+    /// tables vary by release, so replicas could diverge.
     private func requireForEquivalentNames(_ requirement: RequiredPermission) throws(AccessRejection) {
         guard case .name(let name) = requirement.scope, !requirement.isConcealed,
             permissions?.deniesEquivalent(of: name, requirement.permission, requirement.kind) == true
@@ -81,8 +82,8 @@ package struct Authorizer: Sendable {
         throw .denied(user: principal.user, requirement.permission, requirement.kind, name: name)
     }
 
-    /// Returns whether the caller may read a resource's past state transitions. The record of a lease's owner
-    /// is deleted with the lease, so for leases this requires a permission that does not depend on ownership.
+    /// Returns whether the caller may read a resource's past state transitions. For a lease, having owned it
+    /// is not enough, because the owner is forgotten when the lease ends.
     package func allowsHistory(_ requirement: RequiredPermission) -> Bool {
         guard requirement.kind == .leases, case .name(let id) = requirement.scope else {
             return allows(requirement)
@@ -191,8 +192,8 @@ extension Keyspace {
                 if createOnly { try unsafe authorizer.require(.read, puts[index].key) }
             }
         case .compact(let revision):
-            // Compacting to revision zero changes nothing visible. Nodes propose it to continue freeing
-            // compacted history.
+            // Compacting to revision zero needs no permission, because it changes nothing visible. Nodes
+            // propose it to free the memory of revisions that are already compacted.
             if revision > .zero { try authorizer.require(RequiredPermission(.admin, .cluster)) }
         case .transaction(let transaction): try require(transaction, of: authorizer)
         case .leasedPut(let put, let condition, let returnPrevious, let lease):
@@ -206,8 +207,8 @@ extension Keyspace {
         }
     }
 
-    /// Requires the permissions of all branches, including nested ones. Otherwise a rejection would reveal
-    /// which branch was taken.
+    /// Requires the permissions for all branches of a transaction, including nested ones. Checking only the
+    /// executed branch would let a permission error reveal which branch was taken.
     func require(_ transaction: Transaction, of authorizer: Authorizer) throws(AccessRejection) {
         for condition in transaction.conditions {
             switch condition {
@@ -293,8 +294,8 @@ extension Operation {
         return type(of: action.value).minLevel
     }
 
-    /// If the operation cancels a request by idempotency key, returns it with that key scoped to the
-    /// principal's user. Other operations are returned unchanged.
+    /// If the operation cancels a request by idempotency key, returns a copy that looks up the key among the
+    /// requests of the principal's user. Other operations are returned unchanged.
     public func scoped(by principal: Principal) -> Operation {
         guard case .coordinate(.cancel(.key(let key, _))) = self else { return self }
         return .coordinate(.cancel(.key(key, principal: principal.user)))

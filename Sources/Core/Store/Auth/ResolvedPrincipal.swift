@@ -1,7 +1,7 @@
 package import Primitives
 
-/// A principal with its resolved permissions. Resolving them costs more than authorizing a request, so the
-/// result is cached.
+/// A principal with its computed permissions. Computing the permissions costs more than checking a request
+/// against them, so instances are cached.
 package final class ResolvedPrincipal: Sendable {
     package let authorizer: Authorizer
     /// The principal as it is encoded in commands.
@@ -14,7 +14,7 @@ package final class ResolvedPrincipal: Sendable {
     /// principal.
     package let passwordVersion: UInt64?
 
-    /// The bits that identify the user in request ids.
+    /// The hash of the user's name that is embedded in the ids of the user's requests.
     let requestTag: UInt64
 
     package var principal: Principal { authorizer.principal }

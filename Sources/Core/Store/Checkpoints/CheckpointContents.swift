@@ -7,9 +7,9 @@ import Primitives
 struct CheckpointContents: Sendable {
     /// The format version.
     var version = CheckpointFormat.version
-    /// The last number that was issued as a fencing token, id or receipt.
+    /// The last value of the shared counter from which fencing tokens, ids and queue receipts are allocated.
     var lastNumber: UInt64 = 0
-    /// The revision in the header. No record may be newer.
+    /// The store revision in the checkpoint's header. No record may have a higher revision.
     var revision: UInt64 = 0
     /// The revision of the oldest retained change, or 0 if there is none.
     var oldestRevision: UInt64 = 0
@@ -22,12 +22,12 @@ struct CheckpointContents: Sendable {
     private var rowCount = 0
     private var rowBytes = 0
     private var logicalBytes = 0
-    /// Superseded versions and tombstones, ordered by key and revision. Sharing them is safe because records
-    /// are immutable: see `Record`.
+    /// Superseded versions and tombstones, ordered by key and revision. `nonisolated(unsafe)` is safe because
+    /// a `Record` is immutable.
     nonisolated(unsafe) private var history: [Record] = []
     private var historyBytes = 0
-    /// The current records of the keys whose latest change has not been compacted, in key order. Sharing them
-    /// is safe because records are immutable.
+    /// The current records of the keys whose latest change has not been compacted, in key order.
+    /// `nonisolated(unsafe)` is safe because a `Record` is immutable.
     nonisolated(unsafe) private var changedItems: [Record] = []
     private var changeCount = 0
     private var times: [(revision: UInt64, time: Int64, count: Int)] = []
@@ -111,7 +111,8 @@ struct CheckpointContents: Sendable {
         ).takeRetainedValue()
     }
 
-    /// Returns whether the change that created a record is still retained.
+    /// Returns whether the write that created a record is still in the revision history (has not been
+    /// compacted).
     private func isRetained(_ record: Record) -> Bool {
         guard oldestRevision > 0, record.modRevision.rawValue >= oldestRevision else { return false }
         guard record.modRevision.rawValue == oldestRevision else { return true }
@@ -148,16 +149,16 @@ struct CheckpointContents: Sendable {
 
     // MARK: Building the keyspace
 
-    /// A change that has not been compacted, before its timestamp is known. The enclosing
-    /// `CheckpointContents` keeps the referenced records alive.
+    /// A change of one key, read from the checkpoint but not yet matched with its revision's timestamp. The
+    /// enclosing `CheckpointContents` keeps the referenced records alive.
     @unsafe private struct Change {
         let revision: UInt64
         let record: Unmanaged<Record>
         let superseded: Unmanaged<Record>?
     }
 
-    /// Builds the keyspace. Returns nil if the changes do not match the revision times or do not account for
-    /// all history records.
+    /// Builds the keyspace from the data read. Returns nil if the checkpoint is inconsistent: its changes do
+    /// not match its per-revision timestamps, or an old key version belongs to no change.
     mutating func keyspace(_ header: CheckpointHeader, _ limits: Limits) -> Keyspace? {
         var keyspace = Keyspace(limits: limits)
         keyspace.revision = header.revision
@@ -215,9 +216,8 @@ struct CheckpointContents: Sendable {
         return keyspace
     }
 
-    /// Returns the changes in key order, each with the record that it superseded, and adds deleted keys to
-    /// the keyspace. Returns nil unless every history record is a change's tombstone or was superseded by a
-    /// change.
+    /// Pairs each retained change with the version that it superseded, in key order, and adds the deleted
+    /// keys to the keyspace. Returns nil if an old version or tombstone belongs to no change.
     private func joinChanges(_ keyspace: inout Keyspace) -> [Change]? {
         var changes: [Change] = unsafe []
         unsafe changes.reserveCapacity(changeCount)

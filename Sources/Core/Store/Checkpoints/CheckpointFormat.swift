@@ -42,7 +42,7 @@ enum CheckpointFormat {
     static let frameSize = 12
     /// The target block size in bytes. A block ends after the first record that brings it to this size.
     static let blockSize = 256 << 10
-    /// The number of request records per block.
+    /// The number of request records (the remembered results of recent requests) per block.
     static let requestsPerBlock = 8_192
     static let maxBlockSize = 32 << 20
 
@@ -64,7 +64,8 @@ struct CheckpointChain: Sendable {
     /// The checksum of the file so far.
     private(set) var file = WordHash()
 
-    /// Adds the next block and returns its checksum. `frame` is the block's first eight bytes.
+    /// Adds the next block to the running checksums and returns the block's checksum. `frame` is the block's
+    /// first eight bytes.
     mutating func add(frame: UnsafeRawBufferPointer, payload: UnsafeRawBufferPointer) -> UInt32 {
         checksum = unsafe CRC32C.checksum(frame, continuing: checksum)
         checksum = unsafe CRC32C.checksum(payload, continuing: checksum)

@@ -3,7 +3,7 @@ import Primitives
 /// Verifies the checksums of a checkpoint that is streamed in chunks of any size. Unlike
 /// ``CheckpointReader``, it neither stores nor parses the blocks.
 ///
-/// Do not use it again after an error.
+/// Do not use the inspector again after an error.
 public struct CheckpointInspector: Sendable {
     /// The number of bytes received.
     public private(set) var count = 0
@@ -19,7 +19,7 @@ public struct CheckpointInspector: Sendable {
     private var checksum: UInt32 = 0
     private var lastKind: UInt8 = 0
 
-    /// Starts at the beginning of a file.
+    /// Creates an inspector that expects the first bytes of a file.
     public init() {}
 
     /// Verifies the next bytes of the file. The error gives the offset of the damage.

@@ -16,7 +16,7 @@ public struct CheckpointReader: Sendable {
     private var contents = CheckpointContents()
     private var lastKind: CheckpointFormat.Kind?
 
-    /// Creates a reader. The limits must be those of the Raft group.
+    /// Creates a reader. `limits` must equal the store limits that the Raft group's other replicas use.
     public init(limits: Limits = Limits()) { self.limits = limits }
 
     /// Processes the next bytes of the file.
@@ -57,7 +57,7 @@ public struct CheckpointReader: Sendable {
         if lastKind == .footer {
             throw .corrupt(offset: offset, reason: "unexpected bytes after the checkpoint's footer")
         }
-        let whole = buffer  // Shares the storage, so that the closure may mutate `self`.
+        let whole = buffer  // A cheap copy-on-write copy, so that the closure may mutate `self`.
         let result: Result<Int?, CheckpointError> = unsafe whole.withUnsafeBytes { bytes in
             Result { () throws(CheckpointError) in
                 let frame = unsafe UnsafeRawBufferPointer(rebasing: bytes[position..<(position + 8)])

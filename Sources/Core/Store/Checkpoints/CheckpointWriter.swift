@@ -74,7 +74,7 @@ public struct CheckpointWriter: Sendable {
         }
     }
 
-    /// Writes the time and the number of changes of each revision that has any.
+    /// Writes the timestamp and the number of changed keys for each revision in the event log.
     private static func write(_ events: EventLog, into writer: inout ByteWriter) {
         var index = 0
         var (revision, time): (UInt64, Int64) = (0, 0)
@@ -164,15 +164,16 @@ public struct CheckpointWriter: Sendable {
         unsafe writer.raw(record.key)
         unsafe writer.raw(record.value)
         if isTyped {
-            // Lease ids never contain a zero byte.
+            // A zero byte can separate the lease id from the content type, because lease ids never contain
+            // one.
             unsafe writer.sized([UInt8](record.lease) + [0] + [UInt8](record.type))
         } else if record.leaseCount > 0 {
             unsafe writer.sized(record.lease)
         }
     }
 
-    /// Frames the output of `body` as a block. Returns nil if it is empty, except for the times block, which
-    /// is always written.
+    /// Wraps the bytes that `body` writes in a checkpoint block. Returns nil if `body` writes nothing, except
+    /// for the block of revision timestamps, which is always written.
     private mutating func block(
         _ kind: CheckpointFormat.Kind, prefix: [UInt8] = [], _ body: (inout ByteWriter) -> Void
     ) -> [UInt8]? {

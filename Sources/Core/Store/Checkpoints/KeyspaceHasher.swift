@@ -2,10 +2,9 @@ import Primitives
 
 /// Hashes an immutable copy of the keyspace in small steps.
 ///
-/// The input of the hash is the keyspace's checkpoint encoding. The hash therefore covers exactly the data
-/// that survives a restart or a snapshot, including kinds of rows that later releases add, and nothing that
-/// is local to a replica. Nodes of different releases compare their hashes, so any change to the encoding,
-/// even to the block size, needs a new format level.
+/// It hashes the checkpoint encoding, so it covers all replicated data and nothing that is local to a
+/// replica. Nodes of different releases compare their hashes, so any change to that encoding, even to the
+/// block size, needs a new format level.
 public struct KeyspaceHasher: Sendable {
     /// The keyspace to hash, or nil once it has been passed to the checkpoint writer.
     private var keyspace: Keyspace?
@@ -15,7 +14,8 @@ public struct KeyspaceHasher: Sendable {
     /// Starts hashing the given state.
     public init(_ keyspace: Keyspace) { self.keyspace = keyspace }
 
-    /// Does about one block's worth of work. Returns the digest when the whole state has been read.
+    /// Hashes about one checkpoint block. Returns the digest once the whole keyspace is hashed, and nil until
+    /// then.
     public mutating func step() -> UInt64? {
         if keyspace?.isHistoryComplete == false {
             keyspace?.drainBacklog(4_096)

@@ -8,7 +8,7 @@ import Primitives
 
     init(_ bytes: UnsafeRawBufferPointer) { unsafe self.bytes = unsafe bytes }
 
-    /// The number of bytes remaining.
+    /// The number of unread bytes.
     var count: Int { unsafe bytes.count &- offset }
     var isAtEnd: Bool { unsafe count == 0 }
 

@@ -25,7 +25,7 @@ public struct Command: Sendable, Equatable {
     public var principal: String
     /// The operation to apply.
     public var operation: Operation
-    /// The key that identifies retries of the request.
+    /// The client's idempotency key, which identifies retries of the request.
     public var idempotencyKey: IdempotencyKey?
 
     /// Creates a command.
@@ -136,7 +136,7 @@ enum OperationCode: UInt8 {
     case coordinate = 9
     /// An idempotency key and the request's fingerprint, followed by another operation.
     case idempotencyKey = 10
-    /// Fences, followed by the operation that they guard.
+    /// Fencing tokens, followed by the operation that they guard.
     case fenced = 11
     /// A content type, followed by the put that it applies to.
     case typed = 12

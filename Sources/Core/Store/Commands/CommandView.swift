@@ -74,7 +74,8 @@ import Primitives
         _ reader: inout RawReader
     ) throws(ByteReaderError) -> UnsafeRawBufferPointer? {
         let type = try unsafe reader.sized(upTo: Limits.contentTypeBytes)
-        // A header field value (RFC 9110, section 5.5), restricted to ASCII.
+        // A content type must be a valid HTTP header value (RFC 9110, section 5.5), restricted to printable
+        // ASCII.
         guard unsafe type.allSatisfy({ 32...126 ~= $0 }) else { throw .malformed }
         return unsafe type.isEmpty ? nil : type
     }
@@ -137,7 +138,8 @@ import Primitives
                 if code == .typedBatch { unsafe put.type = unsafe try CommandView.readType(&reader) }
                 unsafe puts.append(put)
             }
-            // A batch without any content type must be encoded as a plain batch.
+            // Reject a `typedBatch` in which no put has a content type: the encoder writes that as a plain
+            // `batch`.
             guard unsafe code == .batch || puts.contains(where: { unsafe $0.type != nil }) else {
                 throw .malformed
             }

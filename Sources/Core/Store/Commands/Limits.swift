@@ -1,21 +1,24 @@
 /// The store's limits. They affect the result of `apply`, so they must be the same on every replica of a
 /// group.
 public struct Limits: Sendable, Equatable {
-    /// History keeps at least this many of the newest revisions (unless ``historyBytes`` is exceeded).
+    /// The revision history keeps at least this many of the newest revisions, unless ``historyBytes`` is
+    /// exceeded.
     public var minimumRevisions: UInt64 = 10_000
-    /// History keeps at most this many of the newest revisions.
+    /// The revision history keeps at most this many of the newest revisions.
     public var maximumRevisions: UInt64 = 100_000
-    /// Between the minimum and maximum, revisions younger than this many milliseconds are kept.
+    /// Revisions younger than this many milliseconds are kept, within the bounds of ``minimumRevisions`` and
+    /// ``maximumRevisions``.
     public var historyAge: Int64 = 300_000
-    /// The maximum size of superseded versions in bytes. It overrides the other history limits.
+    /// The maximum total size of old key versions in bytes. It overrides the other limits on the revision
+    /// history.
     public var historyBytes: Int = 256 << 20
-    /// The minimum number of pending compaction steps that each command performs. A command performs two more
-    /// for each change that it makes.
+    /// Compaction is incremental: each command performs up to this many pending compaction steps, plus two
+    /// for each key that it changes.
     public var stepsPerCommand: Int = 4
     /// The maximum number of compaction steps per command.
     public var maximumStepsPerCommand: Int = 1024
-    /// If a range deletion removes more keys than this, the deletions are added to the revision history
-    /// later, in batches of this size. The replicated state does not depend on this value.
+    /// A range deletion of more keys than this is added to the revision history later, this many keys at a
+    /// time. The value does not affect the replicated state.
     public var deletionBatchSize: Int = 4_096
 
     /// Creates the default limits.
@@ -42,7 +45,7 @@ public struct Limits: Sendable, Equatable {
     /// The maximum length in bytes of the name of a lock, queue or similar resource, or of a client that uses
     /// one.
     public static let nameBytes = 255
-    /// Describes the worker name in the error for a request that omits it.
+    /// The text that describes the worker name field in the error for a request that omits the field.
     package static let workerNameHint = "the name of the worker, 1 to \(nameBytes) bytes"
     /// The maximum length in bytes of the value that an election's leader publishes.
     public static let lockValueBytes = 4_096

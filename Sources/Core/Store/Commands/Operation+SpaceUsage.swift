@@ -1,8 +1,8 @@
 import Primitives
 
-// Classifies commands by whether they consume space. This does not affect how they are applied: free memory
-// and disk space differ between nodes, so the state machine never rejects a command for lack of them. The
-// node that accepts a write decides before proposing it.
+// Classifies commands by whether they consume memory and disk space. The node that receives a write uses this
+// to reject it before proposing it. The state machine cannot make that check, because free space differs
+// between nodes.
 
 extension Operation {
     /// Whether the operation adds to the stored data. Operations that delete, release, finish or renew
@@ -71,15 +71,15 @@ extension CoordinationCommand {
 }
 
 extension Keyspace {
-    /// Returns whether an operation can grow the state although `consumesSpace` is false. Such operations
-    /// finish work, so they are accepted when memory is full, but only until the node's memory reserve runs
-    /// out too.
+    /// Returns whether an operation can grow the state although its `consumesSpace` is false, as completing a
+    /// task with a result can. A node that is low on memory still accepts such operations until its memory
+    /// reserve is used up.
     package func usesReserve(_ operation: Operation) -> Bool {
         switch operation {
         case .fenced(_, let operation): usesReserve(operation)
         case .coordinate(.act(let action)): action.value.usesReserve(in: self)
-        // If a cache budget is set, the record of the cancellation evicts an older record, so the state does
-        // not grow.
+        // A cancellation stores a record. If a cache budget (a memory limit for such records) is set, the new
+        // record evicts an older one, so the state does not grow.
         case .coordinate(.cancel): !coordination.budget.isSet
         default: false
         }

@@ -38,7 +38,7 @@ public enum Operation: Sendable, Equatable {
     /// Writes many values at one revision. `createOnly` skips existing keys. A repeated key is written once,
     /// with its last value (its first with `createOnly`).
     case batch([BatchPut], createOnly: Bool)
-    /// Discards the history below a revision.
+    /// Discards the revision history (old key versions) below a revision.
     case compact(Revision)
     /// Reads and writes that depend on conditions.
     case transaction(Transaction)
@@ -55,7 +55,8 @@ public enum Operation: Sendable, Equatable {
 }
 
 extension Operation {
-    /// The operation without content types, for members that do not support them.
+    /// A copy of the operation with its content types removed, for clusters in which some node's release does
+    /// not support them.
     public var withoutContentTypes: Operation {
         switch self {
         case .typed(_, let operation): operation
@@ -73,7 +74,8 @@ public enum LeaseChoice: Sendable, Equatable {
     case existing(String)
     /// The key's current lease, if any.
     case current
-    /// A new private lease with this time to live. It is revoked when the key is deleted or overwritten.
+    /// A new lease just for this key, with this time to live. The lease is revoked when the key is deleted or
+    /// overwritten.
     case dedicated(milliseconds: Int64)
 }
 
@@ -87,7 +89,7 @@ public struct PutOutcome: Sendable, Equatable {
     public let version: UInt64
     /// Whether the key did not exist before.
     public var created: Bool { version == 1 }
-    /// The previous item, if it was requested.
+    /// The key's previous version, if the request asked for it.
     public let previous: Item?
     /// The lease that the key is attached to.
     public let lease: String?
@@ -123,7 +125,7 @@ public enum Outcome: Sendable, Equatable {
     case incremented(value: Int64, revision: Revision, version: UInt64)
     /// The results in the order of the batch; the revision is unchanged if nothing was written.
     case batch([BatchResult], revision: Revision)
-    /// History below this revision was discarded.
+    /// The revision history below this revision was discarded.
     case compacted(Revision)
     /// A transaction executed one of its branches. The revision is unchanged if nothing was written.
     case transaction(TransactionOutcome, revision: Revision)
@@ -153,7 +155,8 @@ public enum Rejection: Error, Sendable, Equatable {
     case transaction(TransactionRejection)
     /// A coordination command was rejected.
     case coordination(CoordinationRejection)
-    /// A fencing token is stale. `current` is the token of the oldest holder, or nil if there is none.
+    /// A fencing token is stale. `current` is the token of the lock's oldest holder, or nil if the lock has
+    /// no holder.
     case fenceStale(Fence, current: UInt64?)
     /// The request was cancelled before it was applied.
     case cancelled

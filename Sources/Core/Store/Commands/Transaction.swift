@@ -8,8 +8,8 @@ public struct Transaction: Sendable, Equatable {
     public var conditions: [Condition]
     /// The steps to execute if the conditions hold.
     public var then: [Step]
-    /// The steps to execute otherwise. If nil, a top-level transaction is rejected and a nested one does
-    /// nothing.
+    /// The steps to execute if a condition fails. If nil, a failed condition rejects a top-level transaction,
+    /// and makes a nested one do nothing.
     public var otherwise: [Step]?
 
     /// Creates a transaction.
@@ -89,7 +89,7 @@ public struct Transaction: Sendable, Equatable {
         /// bytes.
         case leasedPut(key: [UInt8], value: [UInt8], returnPrevious: Bool, lease: LeaseChoice)
 
-        /// The keys that this step writes directly, or nil if there are none.
+        /// The key range that this step writes, not counting nested transactions, or nil if it writes no key.
         var written: KeyRange? {
             switch self {
             case .put(let key, _, _), .delete(let key, _), .increment(let key, _),
@@ -123,8 +123,8 @@ public struct Transaction: Sendable, Equatable {
         }
     }
 
-    /// A key that one execution could write twice, or nil if there is none. Such a transaction is rejected,
-    /// because its writes share one revision and a revision changes a key only once.
+    /// A key that two steps of the same branch could both write, or nil if there is none. Such a transaction
+    /// is rejected, because its writes share one revision and a revision changes a key only once.
     public var overlap: [UInt8]? {
         for branch in [then, otherwise ?? []] {
             if let key = Self.overlap(in: branch) { return key }
@@ -136,7 +136,7 @@ public struct Transaction: Sendable, Equatable {
         var ranges: [KeyRange] = []
         for step in branch {
             if case .transaction(let nested) = step, let key = nested.overlap { return key }
-            // The branches of a nested transaction are mutually exclusive, so they may overlap each other.
+            // Only one branch of a nested transaction runs, so its two branches may write the same keys.
             let added = step.writes
             for range in added {
                 for other in ranges where range.overlaps(other) {
@@ -200,13 +200,13 @@ public struct TransactionOutcome: Sendable, Equatable {
 public struct FailedCondition: Sendable, Equatable {
     /// The index of the condition in its transaction.
     public let index: Int
-    /// The actual revision, version or count, or the current fencing token. Nil for a value or lease
-    /// condition, and for a lock without a holder.
+    /// The value that the condition found: a revision, version, key count or current fencing token. Nil for a
+    /// condition on a value or lease, and for a lock without a holder.
     public let found: UInt64?
     /// The revision of the key's last write, or 0 if the key does not exist. Nil if the condition is not on a
     /// key.
     public let revision: UInt64?
-    /// The id of the key's lease. Nil if it has none, or for other conditions.
+    /// For a condition on a key's lease, the id of the lease that the key has. Otherwise nil.
     public let lease: String?
 
     /// Creates a failed condition.
@@ -224,7 +224,8 @@ public enum TransactionRejection: Sendable, Equatable {
     case conditionsFailed([FailedCondition])
     /// Two steps would write this key.
     case overlap(key: [UInt8])
-    /// A step failed. The path has its index in the executed branch at each nesting level, outermost first.
+    /// A step failed. `at` is the step's path: its index in the executed branch at each nesting depth,
+    /// outermost first.
     case step(at: [Int], StepRejection)
     /// The steps read more than ``Transaction/maxReadBytes``.
     case readLimitExceeded

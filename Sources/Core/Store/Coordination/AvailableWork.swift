@@ -1,6 +1,6 @@
 extension Keyspace {
-    /// Returns false if no worker could claim a task or job part of the kind that this row key identifies.
-    /// This avoids a separate check for each of thousands of idle workers.
+    /// Returns false if no worker at all could claim the tasks or job parts that `row` identifies. This one
+    /// check saves a separate check for each of thousands of idle workers.
     public func mayHaveWork(at row: RowKey) -> Bool {
         switch row.kind {
         case .taskLane:
@@ -11,8 +11,8 @@ extension Keyspace {
                 return !isFound
             }
             return isFound
-        // Check with an empty worker name, which no real worker has, so that the overdue parts of all workers
-        // count as claimable.
+        // A worker cannot take over its own overdue part. Use the empty worker name, which no real worker
+        // has, so that every overdue part counts.
         case .returnedPart: return hasPart(of: JobID(row.lastNumber), for: "")
         default: return true
         }

@@ -1,11 +1,10 @@
 public import Primitives
 
-// Coordination commands and their binary encoding, as embedded in `Command`:
+// Coordination commands and their binary encoding, as embedded in `Command`. The first byte selects the
+// command family, and the family's own encoding follows.
 //
-//   family (1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10
-//   locks,
-//   11 participants, 12 groups, 13 jobs, 50 history, 51 level, 52 members, 53 users), then the family's
-//   own encoding
+// Families: 1 timers, 2 leases, 3 abandon, 4 cancel, 5 queues, 6 barriers, 7 announcements, 8 tasks, 10
+// locks, 11 participants, 12 groups, 13 jobs, 50 history retention, 51 format level, 52 members, 53 users.
 
 /// A command on state other than keys and values. Indirect, so that it does not increase the size of every
 /// put.
@@ -15,7 +14,7 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
     /// The client has given up on this request. The request is removed from its wait queue, or whatever it
     /// acquired is released.
     case abandon(RequestID)
-    /// Sets the history retention.
+    /// Sets how much revision history is retained.
     case history(HistoryCommand)
     /// Records that all members support this format level.
     case agree(FormatLevel)
@@ -89,13 +88,13 @@ public indirect enum CoordinationCommand: Sendable, Equatable {
 
 /// The result of a coordination command. It is identical on every replica.
 public enum CoordinationOutcome: Sendable, Equatable {
-    /// The number of timers listed in the command that were still running.
+    /// The result of a timer command: how many of the timers that it listed were still running.
     case timers(Int)
     /// The result of a lease command.
     case lease(LeaseOutcome)
     /// Whether the abandoned request was still waiting or holding something.
     case abandoned(Bool)
-    /// The new history retention.
+    /// The new retention limits of the revision history.
     case historyBounds(HistoryBounds)
     /// The format level now in effect.
     case agreedLevel(FormatLevel)
@@ -124,7 +123,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case leaseExists(String)
     /// The coordination state is full: see ``Limits/coordinationRows``.
     case full
-    /// The idempotency key was used before, but its record was evicted: the request is not applied again.
+    /// The idempotency key was used before, but the stored outcome has been evicted. The request is not
+    /// applied again.
     case outcomeEvicted
     /// A queue command was rejected.
     case queue(QueueRejection)
@@ -181,8 +181,8 @@ extension Keyspace {
         return true
     }
 
-    /// Applies a timer command. If the entry's term differs from the command's, a different leader measured
-    /// the time, so the command is ignored.
+    /// Applies a timer command. It is ignored if the log entry's term differs from the term in the command,
+    /// because a different leader measured the elapsed time.
     private mutating func apply(_ command: TimerCommand, term: Term) -> Outcome {
         switch command {
         case .fire(let leader, let numbers):

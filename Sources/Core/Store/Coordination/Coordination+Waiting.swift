@@ -1,6 +1,6 @@
 extension CoordinationOutcome {
-    /// Whether the request was applied and is now waiting. Its final outcome comes later, as
-    /// ``Coordination/Notification/settled(_:_:)``.
+    /// Whether the request was applied and now waits, for example for a lock. Its final outcome comes later,
+    /// as ``Coordination/Notification/settled(_:_:)``.
     public var isWaiting: Bool { result?.isWaiting ?? false }
 
     /// Whether a resource was created.
@@ -21,7 +21,7 @@ extension Outcome {
         if case .rejected(.coordination(.access(.overQuota))) = self { true } else { false }
     }
 
-    /// Whether a receive or claim found no messages, tasks or job parts.
+    /// Whether a request to receive messages, or to claim tasks or job parts, found none.
     public var isEmptyReceive: Bool {
         if case .coordinated(let outcome) = self { outcome.result?.isEmpty ?? false } else { false }
     }

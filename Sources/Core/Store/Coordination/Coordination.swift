@@ -14,8 +14,8 @@ public struct Coordination: Sendable {
     public enum Notification: Sendable, Equatable {
         /// A timer was started and expires this many milliseconds from now.
         case armed(UInt64, milliseconds: Int64)
-        /// The timer has a wall-clock deadline. It expires by then regardless of its duration and, if
-        /// `isExact` is set, no earlier.
+        /// The timer has a wall-clock deadline. It expires at that deadline at the latest, whatever its
+        /// duration. If `isExact` is set, it also does not expire earlier.
         case deadline(UInt64, WallTime, isExact: Bool)
         /// A timer was stopped.
         case disarmed(UInt64)
@@ -34,21 +34,22 @@ public struct Coordination: Sendable {
     var rows: SortedMap<ByKey>
     /// The total size of all row keys and values in bytes.
     public internal(set) var byteCount = 0
-    /// The last sequence number allocated to a timer, lease, queue position or fencing token. They share one
+    /// The last sequence number allocated. Timers, leases, queue positions and fencing tokens all share this
     /// counter, so a number is never reused, even after deletions.
     public internal(set) var lastNumber: UInt64 = 0
     /// The locks whose wait queues must be checked before the command ends. Empty between commands.
     var dirtyLocks: Set<RowKey> = []
     /// The groups that lost members and must be rebalanced before the command ends. Empty between commands.
     var groupsToRebalance: Set<String> = []
-    /// Totals of the stored outcomes of requests with idempotency keys.
+    /// A summary, such as the count, of the outcomes that are stored for requests with idempotency keys.
     var outcomes = OutcomeSummary()
     /// The memory that the rows use.
     var footprint = RowFootprint()
     /// The memory budget for idempotency records, finished tasks and finished jobs. This is a decoded copy of
     /// the budget's row.
     package internal(set) var budget = CacheBudget()
-    /// The task counts. Their row is written before the command ends.
+    /// The number of tasks in each state. Changes are written back to the counts' row before the command
+    /// ends.
     public internal(set) var taskCounts = TaskCounts() { didSet { areTaskCountsDirty = true } }
     /// Whether the row of ``taskCounts`` is out of date. False between commands.
     var areTaskCountsDirty = false
@@ -85,17 +86,18 @@ public enum RowKind: UInt8, Sendable {
     case leasedKey = 3
     /// A resource held under a lease, such as a lock, keyed by lease id and the key of the holder's row.
     case leasedHold = 4
-    /// A request that waits or holds something. The value is the key of its waiter or hold row.
+    /// A request that waits for or holds a resource, such as a lock. The value is the key of the request's
+    /// waiter or holder row.
     case request = 5
     /// A lock, election or semaphore, keyed by kind and name.
     case lock = 10
     /// A lock's holder, keyed by lock and fencing token.
     case lockHolder = 11
-    /// A lock's waiter, keyed by lock, priority and number.
+    /// A lock's waiter, keyed by lock, priority and sequence number.
     case lockWaiter = 12
     /// A fencing token. The value is the key of its holder's row.
     case lockToken = 13
-    /// The history retention; a single row.
+    /// The retention limits of the revision history; a single row.
     case historyBounds = 50
     /// The format level that all members support; a single row.
     case agreedLevel = 51
@@ -113,8 +115,8 @@ public enum RowKind: UInt8, Sendable {
     case rateLimits = 57
     /// A storage quota, keyed by prefix.
     case quota = 58
-    /// The id of the cluster's history, which changes when the cluster is restored from a backup; a single
-    /// row.
+    /// The history ID (the cluster's random identity), which changes when the cluster is restored from a
+    /// backup; a single row.
     case history = 59
     /// The first revision after the cluster was restored from a backup; a single row.
     case firstRevision = 49
@@ -122,35 +124,36 @@ public enum RowKind: UInt8, Sendable {
     case outcome = 40
     /// A request that was cancelled before it was applied, keyed by id.
     case cancelled = 41
-    /// The age index of `outcome` and `cancelled` rows, keyed by sequence number.
+    /// An index that orders `outcome` and `cancelled` rows by age, keyed by sequence number.
     case outcomeAge = 42
-    /// The state of the hourly expiry of outcomes.
+    /// The bookkeeping for the hourly expiry of stored request outcomes.
     case outcomeHours = 43
     /// A waiting request with an idempotency key, keyed by id. The value is the key of its outcome row.
     case waitingOutcome = 44
-    /// The memory budget of the caches; a single row.
+    /// The memory budget for idempotency records, finished tasks and finished jobs; a single row.
     case cacheBudget = 115
-    /// The size of a large outcome, keyed by sequence number.
+    /// The size of a large stored request outcome, keyed by sequence number.
     case largeOutcome = 116
-    /// Hashes of the keys of evicted outcomes, keyed by row kind and bucket.
+    /// Hashes of the idempotency keys whose stored outcomes were evicted, keyed by row kind and hash bucket.
     case evictedKeys = 117
 
     /// A queue, keyed by name.
     case queue = 20
-    /// A queue's name, keyed by the number that its messages are stored under (`Queue.batch`).
+    /// Maps a queue's storage number (`Queue.batch`, the prefix of its message rows) to the queue's name.
     case queueBatch = 21
-    /// A queue message, keyed by `Queue.batch` and message number.
+    /// A queue message, keyed by the queue's storage number (`Queue.batch`) and the message number.
     case message = 22
-    /// A queue message's body, keyed by `Queue.batch` and message number.
+    /// A queue message's body, keyed by the queue's storage number (`Queue.batch`) and the message number.
     case messageBody = 23
-    /// The index of queue messages that are ready for delivery, keyed by `Queue.batch`, priority rank and
-    /// message number.
+    /// The index of queue messages that are ready for delivery, keyed by the queue's storage number
+    /// (`Queue.batch`), priority rank and message number.
     case readyMessage = 24
-    /// The message with a dedupe id, keyed by queue number and id.
+    /// Maps a deduplication id to the queue message that used it, keyed by queue number and that id.
     case messageID = 25
-    /// A dedupe id, keyed by queue number and message number.
+    /// A queue's deduplication ids in order of use, keyed by queue number and message number.
     case dedupeOrder = 26
-    /// An in-flight queue message, keyed by the receiving request, `Queue.batch` and message number.
+    /// An in-flight queue message, keyed by the receiving request, the queue's storage number (`Queue.batch`)
+    /// and the message number.
     case inFlightMessage = 27
 
     /// A barrier, keyed by name.
@@ -164,16 +167,17 @@ public enum RowKind: UInt8, Sendable {
     case taskPart = 61
     /// A lane: the tasks of one kind that require the same labels, keyed by kind and labels.
     case taskLane = 62
-    /// The index of ready tasks, keyed by lane number, rank, due time and task number.
+    /// The index of ready tasks, keyed by lane (one task kind and label set), priority rank, due time and
+    /// task number.
     case readyTask = 63
     /// A dependency, keyed by the numbers of the prerequisite and the dependent task.
     case taskDependent = 64
-    /// The task with a dedupe id, keyed by that id.
+    /// Maps a deduplication id to the task that used it.
     case taskDedupe = 65
-    /// Never stored as a row. A key of this kind lists the task numbers that a request claimed, and is stored
-    /// as the value of that request's `request` row.
+    /// Not a real row. A key of this kind encodes the numbers of the tasks that one request claimed, and is
+    /// stored as the value of that request's `request` row.
     case taskClaim = 66
-    /// A finished task, in order of completion.
+    /// An entry in the index of finished tasks, which is ordered by completion.
     case finishedTask = 67
     /// The task counts; a single row.
     case taskCounts = 68
@@ -198,16 +202,16 @@ public enum RowKind: UInt8, Sendable {
     case returnedPart = 103
     /// A part that only one worker has claimed, keyed by job number, claim token and part number.
     case soleClaim = 104
-    /// A finished job, in order of completion.
+    /// An entry in the index of finished jobs, which is ordered by completion.
     case finishedJob = 105
     /// The job counts; a single row.
     case jobCounts = 106
 
-    /// A participant, keyed by name.
+    /// A participant (a registered client process), keyed by name.
     case participant = 80
     /// A message in a replicated inbox, keyed by inbox name and message number.
     case loggedMessage = 81
-    /// The summary of an inbox with logged messages, keyed by name.
+    /// The message count and size of a replicated inbox, keyed by inbox name.
     case loggedInbox = 82
 
     /// A group whose members share partitions, keyed by name.
@@ -223,7 +227,8 @@ public enum RowKind: UInt8, Sendable {
     case waiterOwner = 131
     /// The parent of a derived token, keyed by the derived token's id.
     case tokenParent = 132
-    /// A task whose dedupe id was already used by a task of another kind, keyed by kind and id.
+    /// Maps a task kind and deduplication id to a task. Used when a task of another kind already has the same
+    /// id.
     case kindDedupe = 133
 }
 
@@ -235,7 +240,7 @@ public struct RowKey: Hashable, Sendable {
     /// Creates the prefix that all rows of a kind share.
     public init(_ kind: RowKind) { self.init(kind, capacity: 24) }
 
-    /// Reserves space for `capacity` more bytes.
+    /// Creates the key prefix of a row kind, with space reserved for `capacity` more bytes.
     private init(_ kind: RowKind, capacity: Int) {
         bytes = []
         bytes.reserveCapacity(1 + capacity)
@@ -313,7 +318,8 @@ extension Coordination {
     /// Returns the key of the row that records what a request waits for or holds, or nil if there is none.
     public func row(of request: RequestID) -> RowKey? { bytes(RowKey(request)).map { RowKey(bytes: $0) } }
 
-    /// Records the row in which a request waits or holds something. Remove the record together with that row.
+    /// Records that a request waits for or holds the resource in `row`. The caller must remove this record
+    /// when it removes `row`.
     mutating func trackRequest(_ request: RequestID, in row: RowKey) {
         set(RowKey(request), bytes: row.bytes)
     }
@@ -328,8 +334,8 @@ extension Coordination {
         bytes(key).map { Self.decode($0) }
     }
 
-    /// Returns the value of a kind's single row, or `fallback` if it does not exist. Returns nil if it is
-    /// malformed, which can happen when it comes from a checkpoint.
+    /// Returns the value of a row kind that has only one row, or `fallback` if the row does not exist.
+    /// Returns nil if the value is malformed, which can happen when it comes from a checkpoint.
     func singleton<Value: BinaryCodable>(_ kind: RowKind, or fallback: Value) -> Value? {
         guard let bytes = bytes(RowKey(kind)) else { return fallback }
         var reader = ByteReader(bytes)

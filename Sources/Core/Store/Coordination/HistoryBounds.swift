@@ -1,11 +1,12 @@
 package import Primitives
 
-// The replicated history retention settings. They are stored as a row, so that all replicas compact the same
-// versions at the same log entry and checkpoints include them.
+// The retention limits of the revision history. They are replicated as a row, so that all replicas compact
+// the same versions at the same log entry and checkpoints include the limits.
 
-/// The limits on how much history is retained.
+/// The limits on how much revision history (old key versions) is retained.
 public struct HistoryBounds: Sendable, Equatable {
-    /// Between the minimum and maximum, revisions younger than this many milliseconds are kept.
+    /// Revisions younger than this many milliseconds are kept, within the bounds of ``minimumRevisions`` and
+    /// ``maximumRevisions``.
     public var maximumAge: Int64
     /// The minimum number of recent revisions to keep, unless ``maximumBytes`` is exceeded.
     public var minimumRevisions: UInt64
@@ -14,11 +15,12 @@ public struct HistoryBounds: Sendable, Equatable {
     /// The maximum size of superseded versions in bytes. It overrides the other limits.
     public var maximumBytes: UInt64
 
-    /// The valid ages: 0 to ten years.
+    /// The valid values of ``maximumAge``: 0 to ten years, in milliseconds.
     public static let ages: ClosedRange<Int64> = 0...315_360_000_000
-    /// The valid revision counts. The newest revision is always kept.
+    /// The valid values of ``minimumRevisions`` and ``maximumRevisions``. They start at 1, because the newest
+    /// revision is always kept.
     public static let revisions: ClosedRange<UInt64> = 1...10_000_000
-    /// The valid sizes: 1 MiB to 16 GiB.
+    /// The valid values of ``maximumBytes``: 1 MiB to 16 GiB.
     public static let bytes: ClosedRange<UInt64> = (1 << 20)...(16 << 30)
 
     /// Creates the default retention settings.
@@ -30,7 +32,7 @@ public struct HistoryBounds: Sendable, Equatable {
     }
 }
 
-/// An update of the history retention. Nil fields keep their values.
+/// An update of the revision history's retention limits. Nil fields keep their values.
 public struct HistoryCommand: Sendable, Equatable {
     /// See ``HistoryBounds/maximumAge``.
     public var maximumAge: Int64?
@@ -104,6 +106,6 @@ extension Keyspace {
         return .coordinated(.historyBounds(bounds))
     }
 
-    /// The number of changes in the retained history.
+    /// The number of key changes in the retained revision history.
     public var changeCount: Int { events.count + backlog.count }
 }

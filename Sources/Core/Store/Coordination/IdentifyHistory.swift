@@ -7,12 +7,12 @@ extension HistoryStamp: ActionResult {
     package static let code = ActionCode(59)
 }
 
-/// Assigns the random id of the cluster's history, which distinguishes a cluster restored from a backup from
-/// the original. Only the first such action in a log has an effect.
+/// Assigns the history ID (the cluster's random identity), which distinguishes a cluster restored from a
+/// backup from the original. Only the first such action in a log has an effect.
 ///
-/// After a restore, the action also advances the revision and the token counter past all values used before
-/// the restore. The restore itself cannot do this, because members restore at different times and must end up
-/// with equal states.
+/// After a restore, the action also advances the revision and the fencing token counter past all values used
+/// before. The restore itself cannot do this, because members restore at different times and must end up with
+/// equal states.
 package struct IdentifyHistory: Action {
     package static let code = ActionCode(59, 1)
     package static var minLevel: FormatLevel { .historyIdentity }
@@ -45,8 +45,8 @@ package struct IdentifyHistory: Action {
 
     /// 2026-01-01, in milliseconds since 1970.
     private static let epoch: Int64 = 1_767_225_600_000
-    /// The maximum plausible time since `epoch` (142 years). A later clock reading is treated as wrong, so
-    /// that counters stay below 2^53.
+    /// The maximum plausible time since `epoch` (142 years). Counters are derived from the clock, so a later
+    /// clock reading is ignored to keep them below 2^53.
     private static let maxMilliseconds: Int64 = (1 << 52) / 1_000
 
     /// Returns the value at which a counter resumes after a restore: the number of microseconds since
@@ -57,8 +57,8 @@ package struct IdentifyHistory: Action {
             let microseconds = UInt64(clock - Self.epoch) * 1_000
             if microseconds > last { return microseconds }
         }
-        // Either the current clock is wrong or an earlier one was. Advance by a random gap, so that two
-        // clusters restored from the same backup use different numbers.
+        // The clock cannot be used: either it is wrong now or it was wrong earlier. Advance the counter by a
+        // random gap instead, so that two clusters restored from the same backup use different numbers.
         return last + Keyspace.countersBetweenHistories + id.rawValue % (1 << 40)
     }
 }

@@ -3,8 +3,8 @@ import Primitives
 // Finds a key's versions by following the links from its newest event to earlier ones.
 
 extension EventLog {
-    /// A version of a key with the index of the event that wrote it, or nil if that event was compacted. It
-    /// must not outlive the keyspace.
+    /// A version of a key, with the index of the event that wrote it (nil if that event was compacted). The
+    /// record is unretained, so this value must not outlive the keyspace.
     @unsafe struct Version {
         let record: Unmanaged<Record>
         let index: Int?
@@ -62,15 +62,16 @@ extension EventLog {
         return distance > 0 && distance <= index ? index - distance : nil
     }
 
-    /// Returns the target of an event's skip link and the number of the key's events that it spans, or nil if
-    /// the target was compacted.
+    /// Follows an event's skip link to an older event of the same key. Returns that event's index and how
+    /// many versions back it is, or nil if it was compacted.
     func jump(from index: Int) -> (place: Int, steps: Int)? {
         let distance = Int(self[index].jump)
         guard distance > 0, distance <= index else { return nil }
         return (index - distance, 1 << Int(self[index].jumpOrder) - 1)
     }
 
-    /// Returns the previous version. A tombstone whose event was compacted is no longer part of the history.
+    /// Returns the key's previous version, or nil if there is none. A tombstone whose deletion event was
+    /// compacted does not count.
     private func previous(of version: Version) -> Version? {
         guard let index = unsafe version.index, let older = unsafe self[index].superseded else { return nil }
         let olderIndex = previous(of: index)

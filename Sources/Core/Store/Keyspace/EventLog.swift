@@ -1,35 +1,36 @@
 import Primitives
 
-// The log of changes in revision order, appended at one end and compacted at the other. Old versions of keys
-// are stored only here: each event holds the version that it superseded, and links to the event that wrote
-// that version. A write therefore needs no second map, and compaction needs no search.
+// The revision history: a log of key changes (events) that grows at one end and is compacted at the other.
+// Old versions of keys are stored only here. Each event holds the version that it superseded, and links to
+// the event that wrote that version. A write therefore updates no separate version index, and compaction
+// needs no search.
 
 /// One change of one key. Within a revision, changes are in the order of the keys.
 @safe struct Event {
     let revision: Revision
     var time: WallTime
-    /// The written version or the tombstone. It is unretained, because reference counting on every write and
-    /// compaction step would be expensive. The map of current versions, the map of tombstones or a later
-    /// event keeps it alive, and compaction removes this event before releasing any of those.
+    /// The version or tombstone that this change wrote. It is unretained, to avoid reference counting on
+    /// every write. It is kept alive by the map of current versions, the map of tombstones or a later event,
+    /// and compaction removes this event before that owner releases it.
     let record: Unmanaged<Record>
     /// The key's previous version or tombstone, or nil if none is known. The log owns this reference.
     let superseded: Unmanaged<Record>?
-    /// The distance to the key's previous event, or 0 if that event was already compacted. 32 bits are
-    /// enough, because a log with more events would need 200 GB of memory.
+    /// How many log positions back the key's previous event is, or 0 if that event was already compacted. 32
+    /// bits are enough, because a log with more events would need 200 GB of memory.
     let previous: UInt32
-    /// The distance of the skip link to an older event of the key, or 0 if there is none. See
-    /// `EventLog.link`.
+    /// A skip link: how many log positions back a much older event of the same key is, or 0 if there is none.
+    /// See `EventLog.link`.
     let jump: UInt32
-    /// The skip link spans 2^n - 1 events of the key.
+    /// The exponent n such that the skip link (`jump`) spans 2^n - 1 events of this key.
     let jumpOrder: UInt8
     /// Whether the key was deleted.
     let isDelete: Bool
 }
 
-/// A chunk of a few hundred consecutive events. After the keyspace is copied, the next command copies only
-/// one chunk and the list of chunks.
+/// A copy-on-write chunk of a few hundred consecutive events. A log mutates a chunk only if it holds the only
+/// reference.
 ///
-/// Like a tree node, it is copy-on-write: a log mutates it only if it is uniquely referenced.
+/// Chunking keeps copies of the keyspace cheap: the next write copies only one chunk and the list of chunks.
 private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
     struct Header {
         var count = 0
@@ -60,7 +61,7 @@ private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
         return copy
     }
 
-    /// Releases the records that the events before `end` superseded.
+    /// Releases the old key versions that are held by the events before index `end`.
     func releaseSuperseded(upTo end: Int) {
         for index in unsafe counts.pointee.released..<end { unsafe events[index].superseded?.release() }
         unsafe counts.pointee.released = end
@@ -74,9 +75,10 @@ private final class EventChunk: ManagedBuffer<EventChunk.Header, Event> {
     }
 }
 
-/// The changes that have not been compacted.
+/// The revision history: the key changes that have not been compacted, oldest first.
 struct EventLog: Sendable {
-    /// A chunk is mutated only if it is uniquely referenced.
+    /// `nonisolated(unsafe)` is safe because chunks are copy-on-write: a chunk is mutated only if it is
+    /// uniquely referenced.
     nonisolated(unsafe) private var chunks: [EventChunk] = []
     /// The number of events removed from the first chunk.
     private var removedCount = 0
@@ -91,8 +93,8 @@ struct EventLog: Sendable {
         return unsafe chunks[index / EventChunk.capacity].events[index % EventChunk.capacity]
     }
 
-    /// Appends an event. Takes ownership of the reference to `superseded`. `guess` is the likely index of the
-    /// event that wrote that version.
+    /// Appends an event and takes ownership of the reference to `superseded`, the key's previous version.
+    /// `guess` is the likely index of the event that wrote `superseded`.
     mutating func append(
         revision: Revision, time: WallTime, record: Unmanaged<Record>, superseded: Unmanaged<Record>?,
         isDelete: Bool, guess: Int? = nil
@@ -114,8 +116,8 @@ struct EventLog: Sendable {
 
     /// Computes the links from a new event to earlier events of the same key.
     ///
-    /// Besides the link to the previous event, it gets a skip link, so that thousands of versions can be
-    /// traversed in a few dozen steps (Myers, "An applicative random-access stack", 1983). If the two
+    /// The event links to the key's previous event. It also gets a skip link, so that thousands of versions
+    /// can be traversed in a few dozen steps (Myers, "An applicative random-access stack", 1983). If the two
     /// preceding skip links have equal length, the new one spans both plus one step.
     private func link(
         to superseded: Unmanaged<Record>?, _ guess: Int?
@@ -131,13 +133,14 @@ struct EventLog: Sendable {
         return (previous, UInt32(count - end), self[index].jumpOrder + 1)
     }
 
-    /// Returns whether the event at `index` wrote this record, which must be alive.
+    /// Returns whether the event at `index` wrote `record`. The record must not have been freed.
     private func isChange(_ index: Int?, of record: Unmanaged<Record>) -> Bool {
         guard let index, index < count else { return false }
         return unsafe self[index].record.toOpaque() == record.toOpaque()
     }
 
-    /// The index of the previous event for the last event's key, or nil if it was compacted.
+    /// The index of the previous event that changed the same key as the newest event, or nil if it was
+    /// compacted.
     var previousIndexOfLast: Int? { count > 0 ? previous(of: count - 1) : nil }
 
     /// Removes the oldest event, which must exist.
@@ -149,8 +152,8 @@ struct EventLog: Sendable {
             removedCount = 0
         } else if unsafe isKnownUniquelyReferenced(&chunks[0]) {
             unsafe chunks[0].releaseSuperseded(upTo: removedCount)
-            // Records that will be released soon are probably not cached. Prefetch each one in full, because
-            // its memory is reused for the next record and that write would stall.
+            // Prefetch a record that will be freed soon, because it is probably not in the CPU cache. Fetch
+            // all of it: its memory is reused for the next new record, and that write would otherwise stall.
             let ahead = unsafe min(removedCount + Prefetch.distance, chunks[0].counts.pointee.count - 1)
             if let superseded = unsafe chunks[0].events[ahead].superseded {
                 unsafe Prefetch.request(superseded.toOpaque(), lines: Prefetch.maxLines)
@@ -158,8 +161,8 @@ struct EventLog: Sendable {
         }
     }
 
-    /// Corrects event times later than `time`, which came from a clock that was `error` milliseconds ahead.
-    /// The times remain sorted.
+    /// Corrects the event timestamps later than `time`, which came from a clock that was `error` milliseconds
+    /// ahead. The timestamps remain sorted.
     mutating func rewind(to time: WallTime, by error: Int64) {
         let start = firstIndex(after: time)
         let minimum = start > 0 ? self[start - 1].time : WallTime(milliseconds: 0)

@@ -1,19 +1,18 @@
 import Primitives
 
-// A change updates both the current state, which the next command needs, and the history, which is rarely
-// read. Usually both happen at once. Adding hundreds of thousands of deleted keys to the history would block
-// all requests, so that work is deferred, and later changes queue behind it. No replicated decision depends
-// on the backlog's progress.
+// A write normally updates the current state and the revision history together. Adding hundreds of thousands
+// of deleted keys to the revision history would block all requests, so that work goes into a backlog, and
+// later changes queue behind it. No replicated decision depends on the backlog's progress.
 
-/// An ordered list of records that were removed from a map together. It keeps them alive until they are in
-/// the history or freed.
+/// An ordered list of records that were removed from a map together. The list keeps the records alive until
+/// they are added to the revision history or freed.
 @safe final class DeletedRecords: Sendable {
-    /// The records are owned by this list and immutable.
+    /// `nonisolated(unsafe)` is safe because this list owns the records and they are immutable.
     nonisolated(unsafe) let all: [Unmanaged<Record>]
     /// Whether the keys were deleted because their leases ended.
     let endedWithLeases: Bool
 
-    /// Takes ownership of the references.
+    /// Creates the list, which takes ownership of the references in `records`.
     init(_ records: [Unmanaged<Record>], endedWithLeases: Bool = false) {
         unsafe all = unsafe records
         self.endedWithLeases = endedWithLeases
@@ -23,7 +22,7 @@ import Primitives
 
     var count: Int { unsafe all.count }
 
-    /// Iterates over the records with prefetching.
+    /// Calls `body` for each record, prefetching the upcoming records into the CPU cache.
     func forEach(_ body: (Record) -> Void) {
         for index in unsafe all.indices {
             let ahead = unsafe min(index + Prefetch.distance, all.count - 1)
@@ -33,7 +32,7 @@ import Primitives
     }
 }
 
-/// The queue of applied changes that have not yet been added to the history.
+/// The queue of applied changes that have not yet been added to the revision history.
 struct HistoryBacklog: Sendable {
     enum Entry: Sendable {
         /// A put, with the version that it replaced, if any.
@@ -59,7 +58,8 @@ struct HistoryBacklog: Sendable {
     private(set) var count = 0
     /// The number of single-key changes since the last call of ``takeRecent()``.
     private var recent = 0
-    /// Records that wait to be freed. There are never more of them than queued changes.
+    /// Records that are freed gradually as the backlog is processed. Their number never exceeds the number of
+    /// queued changes.
     private var garbage: [DeletedRecords] = []
     private(set) var garbageCount = 0
 
@@ -105,20 +105,21 @@ struct HistoryBacklog: Sendable {
 }
 
 extension Keyspace {
-    /// Whether all changes are in the history. If not, every historical read first has to complete the
-    /// history on a copy.
+    /// Whether the revision history includes all applied changes. If not, a read at a past revision must
+    /// first add the deferred changes to a copy of the keyspace.
     public var isHistoryComplete: Bool { backlog.isEmpty }
 
-    /// Adds about `limit` deferred changes to the history, plus two for each change since the last call. The
-    /// backlog therefore drains at any write rate.
+    /// Moves deferred changes into the revision history: about `limit`, plus two for each change made since
+    /// the last call. The backlog therefore shrinks at any write rate.
     public mutating func continueHistory(_ limit: Int) {
         if !backlog.isEmpty { drainBacklog(limit + 2 * backlog.takeRecent()) }
     }
 
-    /// Adds all deferred changes to the history.
+    /// Adds all deferred changes to the revision history.
     public mutating func completeHistory() { drainBacklog(.max) }
 
-    /// A copy with the complete history, or nil if the history is already complete.
+    /// A copy of the keyspace with all deferred changes added to its revision history, or nil if no changes
+    /// are deferred.
     var withCompleteHistory: Keyspace? {
         guard !backlog.isEmpty else { return nil }
         var copy = self
@@ -146,7 +147,8 @@ extension Keyspace {
 
     // MARK: Single changes
 
-    /// Records a put in the history. Takes ownership of the reference to the replaced version.
+    /// Records a put in the revision history. Takes ownership of the reference to `old`, the replaced
+    /// version.
     mutating func recordChange(written record: Unmanaged<Record>, over old: Unmanaged<Record>?) {
         if isPlanted(.writeOvertakesBacklog) {
             return unsafe appendEvent(written: record, over: old, at: lastTime)
@@ -158,8 +160,8 @@ extension Keyspace {
         unsafe appendEvent(written: record, over: old, at: lastTime)
     }
 
-    /// Records a deletion in the history. Takes ownership of the references to the last version and the
-    /// tombstone.
+    /// Records a deletion in the revision history. Takes ownership of the references to the key's last
+    /// version and the tombstone.
     mutating func recordChange(deleted old: Unmanaged<Record>, tombstone: Unmanaged<Record>) {
         guard backlog.isEmpty else {
             let (row, tombstone) = unsafe (Row(old.takeRetainedValue()), Row(tombstone.takeRetainedValue()))
@@ -193,7 +195,8 @@ extension Keyspace {
 
     // MARK: Many keys
 
-    /// Records a bulk deletion, given the keys' last versions. A large one is deferred.
+    /// Records a bulk deletion in the revision history, given the keys' last versions. A large deletion is
+    /// queued in the backlog instead.
     mutating func recordChange(deleted parts: [DeletedRecords], count: Int) {
         for records in parts {
             if recordsImmediately(count) {
@@ -204,7 +207,8 @@ extension Keyspace {
         }
     }
 
-    /// Records a bulk rewrite, given the old and new versions. A large one is deferred.
+    /// Records a rewrite of many keys in the revision history, given their old and new versions. A large
+    /// rewrite is queued in the backlog instead.
     mutating func recordChange(rewritten records: DeletedRecords, as rows: [Row], count: Int) {
         guard recordsImmediately(count) else {
             return backlog.append(.rewritten(records, as: rows), at: lastTime)
@@ -227,8 +231,8 @@ extension Keyspace {
     private mutating func appendEvent(
         deleted records: DeletedRecords, by revision: Revision, at time: WallTime
     ) {
-        // Keys that are deleted together were often written together, so their events are likely to be
-        // adjacent.
+        // Guess that each key's previous event is next to the preceding key's, because keys that are deleted
+        // together were often written together.
         var guess: Int?
         var tombstones: [Unmanaged<Record>] = unsafe []
         unsafe tombstones.reserveCapacity(records.count)

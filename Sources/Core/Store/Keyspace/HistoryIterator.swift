@@ -1,19 +1,20 @@
 import Primitives
 
-// Iterates over old key versions by key and revision, for checkpoints and digests. Old versions are stored
-// only in revision order, so the iterator needs a list of the keys that have old versions. Deleted keys are
-// found in the tombstone map, and the caller collects the live keys while it scans the keyspace.
+// Iterates over old key versions, ordered by key and revision, for checkpoints and state hashes. The event
+// log is ordered only by revision, so the iterator needs the keys that have old versions. It finds deleted
+// keys in the tombstone map, and the caller supplies the live keys.
 
 extension Keyspace {
-    /// Only current records of this revision or later can have superseded versions in the history.
+    /// The oldest revision in the event log. A key that was last written before this revision has no retained
+    /// old versions.
     var firstRevisionWithHistory: Revision { events.first?.revision ?? Revision(.max) }
 }
 
 /// A resumable iterator over superseded versions and tombstones, in key order and from oldest to newest
 /// within a key.
 struct HistoryIterator: Sendable {
-    /// The current records that have history, in key order. Sharing them is safe because records are
-    /// immutable: see `Record`.
+    /// The current records of the keys that have old versions, in key order. `nonisolated(unsafe)` is safe
+    /// because a `Record` is immutable.
     nonisolated(unsafe) private var changed: [Record]
     /// The number of records in `changed` that have already been visited.
     private var done = 0
@@ -25,10 +26,12 @@ struct HistoryIterator: Sendable {
     /// The number of a key's versions that are fetched at a time.
     private static let batchSize = 1024
 
-    /// Creates an iterator. `changed` must be all current records with history, in key order.
+    /// Creates an iterator. `changed` must hold the current record of every key that has old versions, in key
+    /// order.
     init(_ changed: [Record] = []) { unsafe self.changed = changed }
 
-    /// Adds a current record with history. All must be added in key order before iteration starts.
+    /// Adds the current record of a key that has old versions. Add all such records, in key order, before
+    /// iteration starts.
     mutating func add(_ record: Record) { unsafe changed.append(record) }
 
     /// Calls `body` with the next records until it returns false. Every call must pass the same keyspace.

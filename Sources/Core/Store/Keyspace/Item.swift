@@ -1,6 +1,6 @@
 public import Primitives
 
-/// One version of a key, as returned in an outcome. ``Row`` is the stored representation.
+/// One version of a key, as returned in a command's result. ``Row`` is the stored representation.
 public struct Item: Sendable, Equatable {
     private enum Value: Equatable {
         case copied([UInt8])
@@ -91,7 +91,7 @@ public struct KeyRange: Sendable, Hashable {
         return key.lexicographicallyPrecedes(end)
     }
 
-    /// Returns the first key above all keys with this prefix, or nil if all its bytes are 255.
+    /// Returns the first key above all keys with this prefix, or nil if every byte of the prefix is 255.
     static func successor(ofPrefix prefix: [UInt8]) -> [UInt8]? {
         var bound = prefix
         while let last = bound.popLast() {

@@ -244,7 +244,8 @@ extension Keyspace {
         return number
     }
 
-    /// Writes are applied in key order, so that the events of a revision are sorted.
+    /// Applies a batch of puts at one revision. The puts are applied in key order, because the event log
+    /// requires the changes of a revision to be sorted by key.
     private mutating func batch(_ puts: [PutView], createOnly: Bool) -> Outcome {
         var order = unsafe puts.indices.sorted { a, b in
             let order = unsafe SearchKey.compare(puts[a].key, puts[b].key)
@@ -294,7 +295,7 @@ extension Keyspace {
         return holds ? nil : .preconditionFailed(current: record?.modRevision)
     }
 
-    /// The result of a write, with the previous version, which the history now owns.
+    /// The result of a write, including the key's previous version, which the revision history now owns.
     @safe struct Written {
         let createRevision: Revision
         let version: UInt64
@@ -356,8 +357,9 @@ extension Keyspace {
         return unsafe old
     }
 
-    /// Moves a deleted record's size from the live totals to the history totals, and adds the size of its
-    /// tombstone. `causeCount` is the length of the lease id in the tombstone.
+    /// Updates the size totals for a deleted key: moves its size from the live data to the revision history,
+    /// and adds the size of its tombstone. `causeCount` is the length of the lease id stored in the
+    /// tombstone, if any.
     mutating func retire(_ old: Record, causeCount: Int = 0) {
         let size = old.keyCount + old.valueCount
         logicalBytes -= size
@@ -367,7 +369,7 @@ extension Keyspace {
         historyCount += 1
     }
 
-    /// Adds a superseded version to the history totals.
+    /// Adds a superseded version to the size totals of the revision history.
     mutating func countAsHistory(_ record: Record) {
         historyBytes += record.cost
         historyCount += 1

@@ -1,7 +1,7 @@
 public import Primitives
 
-// Access to changes by index, for readers that resume where they stopped. An index is valid only until the
-// next command, because compaction shifts them all.
+// Reads key changes by their index in the event log, so that a reader can resume where it stopped. An index
+// is valid only until the next command, because compaction shifts all indices.
 
 extension Keyspace {
     /// Returns the indices of all changes from `revision` on, ordered by revision and key. The range is empty

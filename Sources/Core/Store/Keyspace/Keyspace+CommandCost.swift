@@ -3,8 +3,8 @@ import Primitives
 // Estimates whether a command changes so many keys that applying it would delay other requests.
 
 extension Keyspace {
-    /// Returns whether a command may change more than `limit` keys. If that is expensive to determine, it
-    /// errs towards true.
+    /// Returns whether a command may change more than `limit` keys. Returns true when an exact answer would
+    /// be expensive.
     func changesMore(than limit: Int, _ operation: borrowing OperationView) -> Bool {
         guard count > limit else { return false }
         return switch unsafe operation {

@@ -1,10 +1,10 @@
 public import Primitives
 
-// History is compacted without a background task: each command frees a few expired versions. Expiry depends
-// only on the commands, so all replicas free the same versions at the same log entry.
+// The revision history is compacted without a background task: each command frees a few expired versions.
+// Expiry depends only on the log, so all replicas free the same versions at the same log entry.
 
 extension Keyspace {
-    /// Frees some expired history after a command that added `added` changes.
+    /// Frees some expired key versions after a command that changed `added` keys.
     mutating func freeHistory(added: Int) {
         var steps = min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand)
         while steps > 0, let oldest = oldestEvent() {
@@ -23,15 +23,15 @@ extension Keyspace {
         return events.first
     }
 
-    /// Returns whether applying a no-op command would free old versions, because they are already compacted
-    /// or exceed the retention limits at `time`.
+    /// Returns whether old key versions are waiting to be freed, because they are compacted or exceed the
+    /// retention limits at `time`. Applying a no-op command would free some.
     public func hasHistoryToFree(at time: WallTime) -> Bool {
         guard let oldest = events.first else { return false }
         return oldest.revision <= compactRevision || isDue(oldest.revision, oldest.time, at: time)
     }
 
-    /// The compaction revision that would discard about half of the readable changes. Nil if there are none
-    /// or the history has a backlog.
+    /// The revision to compact to in order to discard about half of the revision history. Nil if the history
+    /// is empty or some changes have not been added to it yet.
     public var middleOfHistory: Revision? {
         guard isHistoryComplete else { return nil }
         let first = events.firstIndex(after: compactRevision)
@@ -58,7 +58,8 @@ extension Keyspace {
         if event.isDelete {
             let tombstone = unsafe event.record.takeUnretainedValue()
             subtractFromHistory(tombstone)
-            // If the key was written again, that later event owns the tombstone.
+            // Remove the tombstone only if it is still the key's latest state. If the key was written again,
+            // the later event owns the tombstone.
             let newest = unsafe deleted.find(SearchKey(tombstone.key))?.takeUnretainedValue()
             if newest === tombstone { unsafe deleted.removeExisting(at: SearchKey(tombstone.key)).release() }
         }

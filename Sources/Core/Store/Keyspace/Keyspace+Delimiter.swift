@@ -61,8 +61,8 @@ extension Keyspace {
 }
 
 extension KeyRange {
-    /// Returns the rest of the range after a row or, if the cursor contains the delimiter, after all keys
-    /// with that common prefix. Rows in a page never contain the delimiter, so this is unambiguous.
+    /// Returns the part of the range after a pagination cursor. A cursor that contains the delimiter is a
+    /// common prefix, so all keys under it are skipped. Any other cursor is a single key.
     fileprivate func remainder(after cursor: [UInt8], by delimiter: [UInt8], _ skipping: Int) -> KeyRange? {
         let prefix = unsafe cursor.withUnsafeBytes { unsafe Store.prefix(of: $0, by: delimiter, skipping) }
         guard let prefix else { return continued(after: cursor, descending: false) }

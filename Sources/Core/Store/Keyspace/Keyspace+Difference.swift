@@ -54,7 +54,8 @@ extension Keyspace {
         return .success(DifferencePage(items: items, more: more))
     }
 
-    /// Like the public overload, but `fromChanges` can force a scan of the changes or of the keys.
+    /// Computes the diff like the public overload. `fromChanges` can force the strategy: scanning the changes
+    /// between the revisions (true) or the keys of the range (false).
     func differences(
         in range: KeyRange, from: Revision, to: Revision, limit: Int = .max, after cursor: [UInt8]? = nil,
         fromChanges: Bool?
@@ -90,10 +91,12 @@ extension Keyspace {
         return .success(DifferencePage(items: items, more: more))
     }
 
-    /// Up to this many changes are always scanned directly.
+    /// If at most this many changes lie between the two revisions, a diff always scans those changes instead
+    /// of the key range.
     private static let shortSpan = 8_192
 
-    /// Returns whether sorting this many changes for every page is cheaper than one scan of the range.
+    /// Returns whether a diff should scan the changes between the revisions instead of the key range. That
+    /// pays off only for few changes, because they are sorted again for every page.
     private func isShort(_ changes: Int, _ range: KeyRange, limit: Int) -> Bool {
         if changes <= Self.shortSpan { return true }
         guard case .success(let keys) = countKeys(in: range) else { return false }

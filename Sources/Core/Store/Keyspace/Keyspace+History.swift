@@ -4,8 +4,8 @@ public import Primitives
 public struct Change: Sendable {
     /// The revision of the change.
     public let revision: Revision
-    /// The leader's timestamp of the command; these timestamps never decrease. Nil for a version older than
-    /// the retained history.
+    /// The leader's timestamp of the command. These timestamps never decrease. Nil if the change is older
+    /// than the retained revision history.
     public let time: WallTime?
     /// The written version. For a deletion, a row with the key, no value and version 0.
     public let row: Row
@@ -15,7 +15,7 @@ public struct Change: Sendable {
     public var key: [UInt8] { row.key }
 }
 
-/// A page of a key's history.
+/// A page of one key's past changes.
 public struct HistoryPage: Sendable {
     /// The changes in the requested order.
     public let changes: [Change]
@@ -27,7 +27,7 @@ extension Keyspace {
     /// Returns a key's changes up to revision `last`, oldest first unless `descending`. `cursor` is the last
     /// revision of the previous page.
     ///
-    /// The history starts with the version that was current at the compact revision, if any.
+    /// The oldest entry is the version that was current at the compact revision, if any.
     public func history(
         of key: [UInt8], after cursor: Revision? = nil, upTo last: Revision = Revision(UInt64.max - 1),
         limit: Int = .max, descending: Bool = false

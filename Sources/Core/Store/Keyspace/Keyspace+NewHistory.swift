@@ -1,14 +1,14 @@
 public import Primitives
 
 extension Keyspace {
-    /// The minimum amount by which a restored cluster's revision and token counter advance past those in the
-    /// backup, when they cannot be derived from the clock.
+    /// How far, at least, a restored cluster's revision and fencing token counter jump past the values in the
+    /// backup. Used when the new values cannot be derived from the clock.
     public static let countersBetweenHistories: UInt64 = 1_000_000_000
 
-    /// Reverts all keys to their versions at a time, and drops the history. Other resources have no history
-    /// and are unchanged. A key whose lease has ended is not restored.
+    /// Reverts all keys to their versions at `time`, and drops the revision history. Other resources, such as
+    /// locks, are unchanged. A key whose lease has ended is not restored.
     ///
-    /// Returns false, and changes nothing, if the history does not reach back that far.
+    /// Returns false, and changes nothing, if the revision history does not reach back to `time`.
     public mutating func revertKeys(to time: WallTime) -> Bool {
         guard let past = revision(notAfter: time),
             case .success(let page) = differences(in: .all, from: past, to: revision)
@@ -24,8 +24,8 @@ extension Keyspace {
                 unsafe difference.key.withUnsafeBytes { _ = unsafe erase($0) }
             }
         }
-        // The old cluster used the next revision for a different write, so the keys keep their original
-        // revisions.
+        // Undo the revision increment, and put the reverted keys back with their original revisions. The
+        // original cluster may have used the next revision for a different write.
         revision = last
         dropHistory()
         for row in reverted { unsafe current.insert(row.record) }
@@ -50,8 +50,9 @@ extension Keyspace {
     /// Turns this state into the initial state of a cluster restored from a backup. Old key versions are
     /// dropped, so a client that resumes from an old revision gets the error `compacted`.
     ///
-    /// - Parameter maxLevel: the highest format level that the new cluster may use. At a level without
-    ///   history ids, the counters can only advance by a fixed gap.
+    /// - Parameter maxLevel: the highest format level that the new cluster may use. If that level does not
+    ///   support history IDs (the cluster's random identity), the revision and token counters advance by a
+    ///   fixed gap.
     public mutating func beginNewHistory(maxLevel: FormatLevel = .newest) {
         dropOldClusterState()
         guard max(maxLevel, agreedLevel) >= .historyIdentity else {

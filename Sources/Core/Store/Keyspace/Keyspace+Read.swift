@@ -121,7 +121,8 @@ extension Keyspace {
         return nil
     }
 
-    /// Returns a key's newest version, or its tombstone if that is still in the history.
+    /// Returns a key's newest version, or its tombstone if the key was deleted and the deletion has not been
+    /// compacted.
     func newest(_ key: UnsafeRawBufferPointer) -> Record? {
         if let record = unsafe current.find(SearchKey(key)) { return unsafe record.takeUnretainedValue() }
         guard deleted.count > 0 else { return nil }

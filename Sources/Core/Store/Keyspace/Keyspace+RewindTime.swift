@@ -1,13 +1,13 @@
 import Primitives
 
-// The log time is the latest leader timestamp of any applied command, so it never decreases by itself. A
-// leader clock that runs ahead, for example because a local-time hardware clock was read as UTC, moves the
-// log time into the future. Once the clock is corrected, the leader commits a command that rewinds the log
-// time and corrects the affected timestamps.
+// The state machine's time is the latest leader timestamp of any applied command, so it never decreases by
+// itself. A leader clock that runs ahead (for example, local time read as UTC) moves that time into the
+// future. Once the clock is corrected, the leader commits a command that sets the time back and corrects the
+// affected timestamps.
 
 extension Keyspace {
-    /// Sets the state machine's time (`lastTime`) back to `time`. Later timestamps keep their order and
-    /// spacing, and none remains in the future.
+    /// Sets the state machine's time (`lastTime`) back to `time`. Stored timestamps later than `time` move
+    /// back by the same amount, so they keep their order and none remains in the future.
     mutating func rewindTime(to time: WallTime) {
         let error = lastTime.milliseconds - time.milliseconds
         guard error > 0 else { return }
@@ -20,8 +20,8 @@ extension Keyspace {
 }
 
 extension WallTime {
-    /// Corrects a time that came from a clock that was `error` milliseconds ahead. Times up to `time` are
-    /// assumed correct.
+    /// Returns this timestamp moved back by `error` milliseconds if it is later than `time`, the corrected
+    /// current time. Earlier timestamps are assumed correct.
     func rewound(to time: WallTime, by error: Int64) -> WallTime {
         self > time ? WallTime(milliseconds: milliseconds - error) : self
     }

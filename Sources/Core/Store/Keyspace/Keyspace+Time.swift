@@ -1,7 +1,7 @@
 public import Primitives
 
-// Reads by time. Every change carries the leader's timestamp of its command. These timestamps never decrease
-// between revisions, so the events are also sorted by time.
+// Reads at a past wall-clock time. Every change carries the leader's timestamp of its command. These
+// timestamps never decrease, so the event log is sorted by time as well as by revision.
 
 extension EventLog {
     /// Returns the index of the first event later than `time`.
@@ -16,11 +16,10 @@ extension EventLog {
 }
 
 extension Keyspace {
-    /// The earliest time that can be read, or nil if nothing has been compacted.
+    /// The earliest wall-clock time at which the store can be read, or nil if nothing has been compacted.
     ///
-    /// This is the time of the oldest retained change at or above the compact revision. The times of older
-    /// changes are no longer known, so an earlier time is rejected even if it would resolve to the compact
-    /// revision.
+    /// This is the time of the oldest retained change at or above the compact revision. Earlier times are
+    /// rejected, because the timestamps of older changes are no longer known.
     public var oldestTime: WallTime? {
         guard compactRevision > .zero else { return nil }
         if let withCompleteHistory { return withCompleteHistory.oldestTime }
@@ -28,10 +27,11 @@ extension Keyspace {
         return index < events.count ? events[index].time : lastTime
     }
 
-    /// Returns the last revision committed at or before `instant`, or nil if it was compacted.
+    /// Returns the last revision committed at or before `instant`, or nil if that revision was compacted.
+    /// Uses a binary search.
     ///
-    /// Of several revisions with exactly that time, it returns the last. Before the first change of a store
-    /// that was never compacted, it returns revision 1, the empty store. It uses a binary search.
+    /// If `instant` is before the first change and nothing was compacted, returns revision 1, the empty
+    /// store.
     public func revision(notAfter instant: WallTime) -> Revision? {
         if let oldest = oldestTime, instant < oldest { return nil }
         if let withCompleteHistory { return withCompleteHistory.revision(notAfter: instant) }

@@ -5,20 +5,20 @@ import Primitives
 
 /// The steps that the conditions selected, in order.
 private struct SelectedSteps {
-    /// The shape of a transaction's results.
+    /// The nesting structure of a transaction's results. Each leaf is an index into `steps`.
     indirect enum Result {
         case step(Int)
         case transaction(succeeded: Bool, [FailedCondition], [Result])
     }
 
     var steps: [Transaction.Step] = []
-    /// The path of each step through the nested transactions, outermost first.
+    /// For each step, its index at each depth of transaction nesting, outermost first.
     var paths: [[Int]] = []
 }
 
 extension Keyspace {
-    /// Returns the outcome that a transaction would have now, without changing anything. This fully executes
-    /// a read-only transaction.
+    /// Returns the outcome that a transaction would have now, without changing anything. For a read-only
+    /// transaction, this is its actual result.
     public func evaluate(_ transaction: Transaction) -> Outcome {
         var scratch = self
         if let viewer = scratch.authorizedReader.take() {
@@ -136,7 +136,8 @@ extension Keyspace {
             holds = comparison.holds(found ?? 0, number)
         case .lease(_, let id, let expected):
             lease = row?.lease
-            // Compare bytes: canonically equivalent Unicode ids are different leases.
+            // Compare the lease ids as bytes. Swift's `==` would treat Unicode-equivalent spellings as equal,
+            // but they are different leases.
             holds = (lease ?? "").utf8.elementsEqual(id.utf8) == expected
         case .count, .leaseExists, .held: holds = true
         }
@@ -146,7 +147,7 @@ extension Keyspace {
                 index: index, found: found, revision: row?.modRevision.rawValue ?? 0, lease: lease)
     }
 
-    /// Returns the state after applying some steps.
+    /// Returns a copy of the keyspace with these steps applied.
     private func after(_ steps: [Transaction.Step]) -> Keyspace {
         var state = self
         var isChanged = false
@@ -168,8 +169,8 @@ extension Keyspace {
         }
     }
 
-    /// Executes the read steps. If a read follows a write, all steps run in order on a copy. Returns false if
-    /// the read limit is exceeded.
+    /// Executes the read steps. If a read follows a write, all steps run in order on a copy of the keyspace,
+    /// so that the read sees the write. Returns false if the steps read too many bytes.
     private func read(_ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]) -> Bool {
         var scratch = self
         var hasWritten = false
@@ -199,7 +200,8 @@ extension Keyspace {
         return true
     }
 
-    /// Executes the write steps in key order, so that the events of a revision are sorted.
+    /// Executes the write steps in key order, because the event log requires the changes of a revision to be
+    /// sorted by key.
     private mutating func write(
         _ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]
     ) {
@@ -217,15 +219,15 @@ extension Keyspace {
             results[index] = .wrote(apply(steps[index], base: base, &isChanged))
         }
         applyQueueSteps(steps, into: &results)
-        // Deletions that changed nothing must report the same revision as the other writes.
+        // A deletion that matched no key must report the same revision as the transaction's other writes.
         for index in steps.indices {
             guard case .wrote(.deleted(0, _, _)) = results[index] else { continue }
             results[index] = .wrote(.deleted(count: 0, revision: revision, previous: nil))
         }
     }
 
-    /// Applies a write as if it were the only one after revision `base`. Afterwards the revision is
-    /// `base.next` if this or an earlier write changed anything.
+    /// Applies one write step of a transaction that started at revision `base`. All steps share one revision:
+    /// afterwards it is `base.next` if this or an earlier step changed anything.
     private mutating func apply(
         _ step: Transaction.Step, base: Revision, _ isChanged: inout Bool
     ) -> Outcome {

@@ -5,7 +5,8 @@ public import Primitives
 /// Every replica applies the same log entries in the same order and reaches a byte-identical state. `let
 /// frozen = keyspace` takes a snapshot that can be read for any length of time, on any thread.
 public struct Keyspace: Sendable {
-    /// Incremented by each command that changes a key. An empty store is at revision 1.
+    /// The store's current revision. Each command that changes a key increments it. An empty store is at
+    /// revision 1.
     public internal(set) var revision = Revision(1)
     /// The oldest readable revision, or zero if nothing has been compacted.
     public internal(set) var compactRevision = Revision.zero
@@ -13,8 +14,7 @@ public struct Keyspace: Sendable {
     public internal(set) var appliedIndex = LogIndex.zero
     /// The term of the last log entry that was applied or skipped.
     public internal(set) var appliedTerm = Term.zero
-    /// The state machine's current time, called the log time: the latest leader timestamp of any command so
-    /// far.
+    /// The state machine's current time: the latest leader timestamp of any command applied so far.
     public internal(set) var lastTime = WallTime(milliseconds: 0)
     /// The total size of all keys and current values in bytes.
     public internal(set) var logicalBytes = 0
@@ -22,17 +22,18 @@ public struct Keyspace: Sendable {
     public internal(set) var historyCount = 0
     /// The approximate size of superseded versions and tombstones in bytes.
     public internal(set) var historyBytes = 0
-    /// The default history limits and the compaction rate.
+    /// The default retention limits of the revision history, and the compaction rate.
     public let limits: Limits
-    /// The current history retention: the last configured values, or the defaults from ``limits``.
+    /// The current retention limits of the revision history: the last configured values, or the defaults from
+    /// ``limits``.
     public internal(set) var historyBounds: HistoryBounds
     /// The format level that all members support.
     public internal(set) var agreedLevel = FormatLevel.first
-    /// Identifies the history that this state belongs to. A cluster that is restored from a backup starts a
-    /// new history.
+    /// The history ID (the cluster's random identity) and, after a restore, a digest of the restored state. A
+    /// cluster that is restored from a backup gets a new history ID.
     public internal(set) var history = HistoryStamp()
-    /// The id of the cluster's history, which changes when the cluster is restored from a backup. Nil until
-    /// the cluster has agreed on an id.
+    /// The history ID (the cluster's random identity), which changes when the cluster is restored from a
+    /// backup. Nil until the cluster has agreed on one.
     public var historyID: HistoryID? { history.id }
     /// The desired cluster membership.
     public internal(set) var memberList = ClusterMembers()
@@ -40,20 +41,21 @@ public struct Keyspace: Sendable {
     public internal(set) var access = Access()
     /// A cache of the principals of recent commands. It is not part of the replicated state.
     var recentPrincipals: [ResolvedPrincipal?] = []
-    /// The user whose coordination command is being applied. It is set only at ``FormatLevel/owners`` and
-    /// above, is nil between commands, and is not part of the replicated state.
+    /// The user whose coordination command is being applied, or nil between commands. It is set only from
+    /// format level ``FormatLevel/owners`` on, and is not part of the replicated state.
     var sender: ResolvedPrincipal?
     /// The storage quotas by key prefix.
     var quotas: [Quota] = []
-    /// The principal on whose behalf this copy is read, or nil if all keys are visible.
+    /// The principal whose permissions filter reads from this copy of the keyspace, or nil if all keys are
+    /// visible.
     var authorizedReader: AuthorizedReader?
 
     /// The current version of each key.
     var current: SortedMap<ByKey>
-    /// The tombstones of deleted keys that still have history.
+    /// The tombstones of deleted keys whose old versions have not been compacted yet.
     var deleted: SortedMap<ByKey>
-    /// All changes above the compact revision, plus older ones that have not been freed yet, with the
-    /// versions that they superseded.
+    /// The revision history: every change above the compact revision, each with the version that it
+    /// superseded. It also holds compacted changes that have not been freed yet.
     var events = EventLog()
     /// The changes that have not yet been added to `deleted` and `events`.
     var backlog = HistoryBacklog()

@@ -16,7 +16,8 @@ public struct Quota: Sendable, Equatable {
     /// Creates an empty quota.
     public init() {}
 
-    /// Compares bytes: canonically equivalent Unicode strings are different prefixes.
+    /// Returns whether this is the quota for `prefix`. Compares bytes, because Swift's `==` would treat
+    /// Unicode-equivalent prefixes as equal.
     fileprivate func hasExactPrefix(_ prefix: String) -> Bool { start.elementsEqual(prefix.utf8) }
 
     fileprivate func covers(_ key: UnsafeRawBufferPointer) -> Bool {
@@ -32,7 +33,7 @@ extension Quota: FieldCodable {
 }
 
 extension Limits {
-    /// The maximum number of quotas. Every write checks all of them.
+    /// The maximum number of quotas. It is small because every write is checked against all quotas.
     package static let quotas = 100
 }
 
@@ -57,8 +58,8 @@ package struct PutQuota: AccessAction, AuthorizedAction {
         } else {
             var new = quota
             new.used = state.bytes(under: quota.prefix)
-            // Keep the quotas sorted like their stored rows, so that all replicas report the same quota in a
-            // rejection.
+            // Insert in prefix order, like the stored rows. A rejection names the first exceeded quota, so
+            // all replicas must have the same order.
             let next = state.quotas.firstIndex { new.start.lexicographicallyPrecedes($0.start) }
             state.quotas.insert(new, at: next ?? state.quotas.count)
         }
@@ -157,8 +158,9 @@ extension Keyspace {
         }
     }
 
-    /// Returns the rejection if an operation would exceed a quota. Nil if it would not, or if its
-    /// precondition fails. Transactions are checked after their steps are selected.
+    /// Returns the rejection if an operation would exceed a quota. Returns nil if it would not, or if the
+    /// operation's precondition fails anyway. Transactions are not checked here, but later, once their branch
+    /// is known.
     func quotaRejection(of operation: borrowing OperationView) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         switch unsafe operation {
@@ -181,8 +183,8 @@ extension Keyspace {
         return growth.rejection(quotas)
     }
 
-    /// Returns the rejection if a transaction's selected steps would exceed a quota. No two steps change the
-    /// same key.
+    /// Returns the rejection if the steps that a transaction will execute would exceed a quota. Assumes that
+    /// no two steps change the same key.
     func quotaRejection(of steps: [Transaction.Step]) -> Rejection? {
         var growth = Growth(added: [Int](repeating: 0, count: quotas.count))
         for step in steps {

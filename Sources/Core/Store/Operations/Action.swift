@@ -16,17 +16,18 @@ package protocol Action: FieldCodable {
     static var minLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
-    /// Returns whether the action can grow the state even though it is accepted when memory is full. Such an
-    /// action uses the node's memory reserve.
+    /// Returns whether the action can grow the state although `consumesSpace` is false. A node that is low on
+    /// memory accepts such an action only until its memory reserve is used up.
     func usesReserve(in state: Keyspace) -> Bool
     /// An estimate of the bytes that the action adds to the state.
     var storedBytes: Int { get }
-    /// The existing lease that the action attaches something to. The caller must be allowed to use it.
+    /// The existing lease to which the action attaches a resource, if any. The calling user must be allowed
+    /// to use that lease.
     var attachedLease: String? { get }
     /// Applies the action. If it throws, it must not have changed the state.
     func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> Output
-    /// The empty result of an action that supports long polling. The action is retried whenever the row
-    /// ``waitsFor`` changes.
+    /// For an action that supports long polling, the result that means "nothing available yet". While the
+    /// result is empty, the action is retried whenever the row ``waitsFor`` changes.
     static var emptyOutput: Output? { get }
     var waitsFor: RowKey? { get }
 }
@@ -44,9 +45,8 @@ extension Action {
 
 /// An action that always requires a permission. The action's HTTP route checks the same permission.
 package protocol AuthorizedAction: Action {
-    /// The permission for the action's own resource. An action that touches further resources, or whose
-    /// resource depends on the state, also implements ``Action/requiredPermissions(in:by:)`` on top of this
-    /// permission.
+    /// The permission required on the action's main resource. An action that needs further or state-dependent
+    /// permissions also implements ``Action/requiredPermissions(in:by:)``.
     var permission: RequiredPermission { get }
 }
 
@@ -58,17 +58,18 @@ extension AuthorizedAction {
 
 /// The result of an action.
 package protocol ActionResult: BinaryCodable, Equatable {
-    /// The code that identifies the result type in the binary encoding. A code with only a family byte is
-    /// shared by several enum cases, each of which encodes its own number next.
+    /// The code that identifies the result type in the binary encoding. An enum result may use a code with
+    /// only the first (family) byte, and then encodes its case number itself.
     static var code: ActionCode { get }
     /// Whether a resource was created.
     var isNew: Bool { get }
-    /// Whether a receive or claim found no message, task or job part.
+    /// Whether a request to receive messages, or to claim tasks or job parts, found none.
     var isEmpty: Bool { get }
     /// Whether the request is now waiting. Its final outcome comes later, as
     /// ``Coordination/Notification/settled(_:_:)``.
     var isWaiting: Bool { get }
-    /// The result as an outcome: ``CoordinationOutcome/done(_:)``, unless its type has a case of its own.
+    /// The result wrapped as an outcome: ``CoordinationOutcome/done(_:)``, unless `CoordinationOutcome` has a
+    /// dedicated case for this result type.
     var outcome: CoordinationOutcome { get }
 }
 
@@ -81,7 +82,7 @@ extension ActionResult {
 
 /// The first two bytes of an encoded action or result. Codes must never be reused.
 package struct ActionCode: Hashable, Sendable {
-    /// Identifies the resource kind.
+    /// The code's first byte, which identifies the resource kind, such as queues or locks.
     package let family: UInt8
     package let number: UInt8
     package init(_ family: UInt8, _ number: UInt8 = 0) { (self.family, self.number) = (family, number) }
@@ -113,7 +114,7 @@ public struct AnyAction: Sendable, Equatable, CustomStringConvertible {
         value.encode(into: &writer)
     }
 
-    /// Reads the bytes after the family code.
+    /// Decodes an action whose first code byte, `family`, has already been read.
     init(family: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         guard let type = ActionTable.actions[ActionCode(family, try reader.byte())] else { throw .malformed }
         value = try type.init(reading: &reader)
@@ -135,7 +136,7 @@ public struct AnyResult: Sendable, Equatable, CustomStringConvertible {
         value.encode(into: &writer)
     }
 
-    /// Reads the bytes after the family code.
+    /// Decodes a result whose first code byte, `family`, has already been read.
     init(family: UInt8, reading reader: inout ByteReader) throws(ByteReaderError) {
         if let type = ActionTable.results[ActionCode(family)] {
             value = try type.init(reading: &reader)

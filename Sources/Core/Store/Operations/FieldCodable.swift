@@ -1,5 +1,5 @@
-// A type declares its fields once. Its binary encoding in the log and in rows, its JSON and its request
-// parameters are all derived from that declaration.
+// A type declares its fields once. Its binary encoding (for the Raft log and stored rows), its JSON form and
+// its request parameters are all derived from that declaration.
 
 package import Primitives
 
@@ -14,8 +14,8 @@ package protocol FieldCodable: BinaryCodable {
 /// A visitor of a value's fields. An encoder reads them and a decoder sets them.
 package protocol FieldVisitor {
     associatedtype Failure: Error
-    /// Visits a field that is exposed in the API. A decoder validates it against the rule, unless it is
-    /// omitted.
+    /// Visits a field that is exposed in the API. A decoder validates the value against `rule`, unless the
+    /// request omits the field.
     mutating func callAsFunction<Value: FieldValue>(
         _ name: String, _ value: inout Value, _ rule: FieldRule, _ hint: String
     ) throws(Failure)
@@ -23,7 +23,8 @@ package protocol FieldVisitor {
     mutating func list<Element: FieldCodable>(_ name: String, _ elements: inout [Element]) throws(Failure)
     /// Visits a field that is only in the binary encoding.
     mutating func hidden<Value: BinaryCodable>(_ value: inout Value) throws(Failure)
-    /// Validates a condition on several fields.
+    /// Checks a condition that may involve several fields. If it does not hold, a decoder rejects the field
+    /// `name` with `reason`.
     mutating func check(_ holds: Bool, _ name: String, _ reason: String) throws(Failure)
 }
 
@@ -40,7 +41,7 @@ package struct FieldRule: Sendable, Equatable {
     package enum Kind: Sendable, Equatable {
         case any
         case number(ClosedRange<Int64>)
-        /// A duration in milliseconds. Parameters use a format such as `30s`.
+        /// A duration in milliseconds. Query parameters give it in a format such as `30s`.
         case duration(ClosedRange<Int64>)
         /// A string or bytes with a length in this range.
         case bytes(ClosedRange<Int>)

@@ -153,7 +153,7 @@ extension RequestID: BinaryCodable {
     }
 }
 
-/// A value that is text in the API and one or two numbers in the store.
+/// A value, such as a message id, that is text in the API but is stored as one or two numbers.
 package protocol TextValue: FieldValue, CustomStringConvertible {
     init?(_ text: String)
 }
@@ -217,7 +217,8 @@ extension ByteReader {
         return name
     }
 
-    /// Reads a duration within the limits for queues and barriers.
+    /// Reads a duration in milliseconds, and rejects it if it is below `minimum` or above the maximum for
+    /// queues and barriers.
     mutating func milliseconds(from minimum: Int64) throws(ByteReaderError) -> Int64 {
         let milliseconds = try signed()
         guard minimum...Limits.queueMilliseconds ~= milliseconds else { throw .malformed }

@@ -1,10 +1,11 @@
 package import Primitives
 
 /// How much memory the replicated caches may use: idempotency records, finished tasks and finished jobs.
+/// Sizes are in bytes and include row overhead.
 ///
-/// Replicas must evict the same records at the same log index, so no replica uses its own memory limit. The
-/// leader derives this budget from the smallest limit among the members and commits it. Until then only the
-/// fixed bounds in ``Limits`` apply. Sizes are bytes and include the overhead of rows.
+/// Replicas must evict the same records at the same log index, so they cannot use their own memory limits.
+/// Instead, the leader derives this budget from the smallest member's limit and commits it. Until then only
+/// the fixed bounds in ``Limits`` apply.
 package struct CacheBudget: FieldCodable, Equatable {
     /// The memory limit that the budget was derived from, or zero if no budget has been committed.
     package var memoryLimit = 0
@@ -12,7 +13,7 @@ package struct CacheBudget: FieldCodable, Equatable {
     /// schedules add no tasks.
     package var isMemoryFull = false
     package var idempotencyRecords = Int.max, finishedTasks = Int.max, finishedJobs = Int.max
-    /// The budget for the hashes of evicted idempotency records.
+    /// The memory in bytes for remembering the key hashes of evicted idempotency records.
     package var evictedKeys = 0
 
     package init() {}
@@ -28,9 +29,8 @@ package struct CacheBudget: FieldCodable, Equatable {
 
     package var isSet: Bool { memoryLimit > 0 }
 
-    /// Returns the budget to use while memory is full. Each cache keeps its current contents, and a small
-    /// cache may still grow up to a quarter of its usual budget. This lets running work finish within the
-    /// node's memory reserve.
+    /// Returns the budget to use while memory is full. Each cache is capped at its current size, but gets at
+    /// least a quarter of its usual budget, so that running work can still store its results.
     package func frozen(at usage: MemoryUsage) -> CacheBudget {
         func size(_ usual: Int, _ category: MemoryCategory) -> Int {
             min(usual, max(usage[category], usual / 4))
@@ -57,10 +57,10 @@ extension CacheBudget: ActionResult {
     package static let code = ActionCode(115)
 }
 
-/// Sets the budget and starts evicting records that exceed it.
+/// Sets the cache budget and starts evicting records that exceed it.
 ///
-/// Timers continue the eviction of finished tasks and jobs. For idempotency records, the leader repeats the
-/// action while ``Coordination/hasExcessOutcomes`` is true.
+/// One command evicts only a bounded number. Timers evict the remaining finished tasks and jobs. For
+/// idempotency records, the leader repeats this action while ``Coordination/hasExcessOutcomes`` is true.
 package struct SetCacheBudget: Action {
     package static let code = ActionCode(115, 1), minLevel = FormatLevel.cacheBudget
     package var budget = CacheBudget()
@@ -71,7 +71,7 @@ package struct SetCacheBudget: Action {
         try f.check(budget.isSet, "memory_limit", "must be positive")
     }
 
-    /// No HTTP route creates this action. Only the leader proposes it.
+    /// Requires no permissions, because only the leader proposes this action and no HTTP route creates it.
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? { nil }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> CacheBudget {

@@ -3,16 +3,17 @@ import Primitives
 /// The key hashes of idempotency records and cancellations that were evicted before their one-day retention
 /// ended. They let the store reject a retry that would otherwise be applied twice.
 ///
-/// The hashes are spread over a fixed number of rows, each a queue of entries with the oldest first. An entry
-/// is the hash and the record's number, which gives its age; both are big-endian.
+/// The hashes are spread over a fixed number of rows (buckets), oldest first. Each entry is the hash and the
+/// record's sequence number, which shows its age. Both are big-endian.
 enum EvictedKeys {
     static let entryBytes = 16
     static let bucketCount = 4_096
     /// The maximum total size of the hashes in bytes, which is enough for a million keys.
     static let maxBytes = 16 << 20
 
-    /// The row prefix of the buckets for cancelled request ids. These buckets are separate, so that a write
-    /// without an idempotency key needs a lookup only if some cancellation was evicted.
+    /// The row prefix of the hash buckets for evicted cancellations. They are kept apart from those of
+    /// idempotency keys, so that a write without such a key can skip the lookup unless some cancellation was
+    /// evicted.
     static let cancellations = RowKey(.evictedKeys, UInt64(RowKind.cancelled.rawValue))
 
     fileprivate static func locate(_ row: RowKey) -> (bucket: RowKey, hash: UInt64) {
@@ -37,7 +38,8 @@ extension Coordination {
         budget.evictedKeys / EvictedKeys.bucketCount / EvictedKeys.entryBytes * EvictedKeys.entryBytes
     }
 
-    /// Whether the record in this row was evicted, and would not have expired by now.
+    /// Returns whether the idempotency or cancellation record with this row key was evicted early, and its
+    /// retention period has not ended yet.
     func wasEvicted(_ row: RowKey) -> Bool {
         guard footprint[.evictedKeys] > 0 else { return false }
         let (bucket, hash) = EvictedKeys.locate(row)
@@ -49,7 +51,8 @@ extension Coordination {
             }
     }
 
-    /// Records that the row with this number was evicted. A full bucket drops its oldest entry.
+    /// Remembers the hash of an evicted row's key, with the row's sequence number. If the hash bucket is
+    /// full, its oldest entry is dropped.
     mutating func recordEviction(of row: RowKey, number: UInt64) {
         guard bucketBytes > 0 else { return }
         let (bucket, hash) = EvictedKeys.locate(row)
@@ -57,7 +60,7 @@ extension Coordination {
         set(bucket, bytes: Array(entries.suffix(bucketBytes)))
     }
 
-    /// Truncates the buckets to fit a smaller budget.
+    /// Truncates the buckets of evicted-key hashes to fit a reduced memory budget.
     mutating func shrinkEvictedKeys() {
         for bucket in keys(RowKey(.evictedKeys)) {
             guard let entries = bytes(bucket), entries.count > bucketBytes else { continue }

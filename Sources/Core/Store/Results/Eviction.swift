@@ -1,20 +1,21 @@
 import Primitives
 
-// Idempotency records either expire after a day or are evicted earlier to stay within the budget. An evicted
-// record leaves its hash behind (see `EvictedKeys`).
+// Idempotency records either expire after a day or are evicted earlier to stay within the memory budget. The
+// store remembers a hash of each evicted key, so that it can reject a late retry (see `EvictedKeys`).
 
 extension Coordination {
-    /// The size above which a record counts as large. Large records are evicted first while they use more
-    /// than half of the budget, so that a few claims with big payloads don't displace thousands of small
-    /// records.
+    /// The size in bytes above which an idempotency record counts as large. Large records are evicted first
+    /// while they use more than half of the budget, so that a few big task payloads do not displace thousands
+    /// of small records.
     static let largeOutcomeBytes = 4_096
 
-    /// Whether idempotency records exceed the budget. The newest one always stays.
+    /// Whether the idempotency records exceed their memory budget. False if there is only one record, because
+    /// the newest is never evicted.
     package var hasExcessOutcomes: Bool {
         outcomes.count > 1 && footprint[.idempotencyRecords] > budget.idempotencyRecords
     }
 
-    /// Removes at most `steps` records that have expired or exceed a bound.
+    /// Removes up to `steps` idempotency records that have expired or exceed a count or size limit.
     mutating func evictOutcomes(steps: Int) {
         for _ in 0..<steps {
             guard outcomes.count > 0 else { return }
@@ -35,7 +36,8 @@ extension Coordination {
         }
     }
 
-    /// Adds the record with this number to the index of large records if it is large.
+    /// Adds the idempotency record with this sequence number to the index of large records, if `size` exceeds
+    /// `largeOutcomeBytes`.
     mutating func recordSize(_ size: Int, ofOutcome number: UInt64) {
         guard size > Self.largeOutcomeBytes else { return }
         set(RowKey(.largeOutcome, number), size)
@@ -47,7 +49,7 @@ extension Coordination {
         if let row = removeOutcome(number) { recordEviction(of: row, number: number) }
     }
 
-    /// Returns the key of the row that was removed.
+    /// Removes the idempotency or cancellation record with this sequence number, and returns its row key.
     @discardableResult private mutating func removeOutcome(_ number: UInt64) -> RowKey? {
         guard let row = dequeueOutcome(number) else { return nil }
         deleteOutcomeRow(row)
@@ -68,9 +70,9 @@ extension Coordination {
         return RowKey(bytes: row)
     }
 
-    /// Moves the idempotency record of a waiting request to the end of the eviction queue, because a client
-    /// that waits for a lock needs the record to resume its wait. Does nothing if most records belong to
-    /// waiting requests.
+    /// If this idempotency record belongs to a waiting request, moves it to the end of the eviction queue and
+    /// returns true. The client needs the record to resume its wait. Does nothing if most records are of
+    /// waiting requests, so that eviction still makes progress.
     private mutating func requeueIfWaiting(_ number: UInt64) -> Bool {
         guard budget.isSet, outcomes.waiting > 0, outcomes.waiting * 2 <= outcomes.count,
             let row = bytes(RowKey(.outcomeAge, number)).map({ RowKey(bytes: $0) }), row.kind == .outcome,

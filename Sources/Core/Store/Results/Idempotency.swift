@@ -15,8 +15,8 @@ public struct IdempotencyKey: Sendable, Equatable {
         self.fingerprint = fingerprint
     }
 
-    /// Returns the key for one of the commands that a request is split into. The first uses the request's own
-    /// key.
+    /// Returns the idempotency key for command `number` of a request that is split into several commands.
+    /// Command 0 uses the request's own key.
     public func part(_ number: Int) -> IdempotencyKey {
         number == 0 ? self : IdempotencyKey(key: "\(key)\u{1f}\(number)", fingerprint: fingerprint)
     }
@@ -40,7 +40,7 @@ public struct IdempotencyKey: Sendable, Equatable {
 /// The stored record of a request with an idempotency key.
 struct IdempotencyRecord: BinaryCodable {
     var fingerprint: UInt64
-    /// The request that was applied.
+    /// The id of the original request that used the idempotency key.
     var request: RequestID
     var index: LogIndex
     var term: Term
@@ -115,7 +115,8 @@ extension Keyspace {
             if coordination.isCancelled(id) { return .never }
             return id.time <= requests.evictedUpTo ? .expired : .unknown
         case .key(let key, let principal):
-            // An authenticated reader always looks up its own keys.
+            // An authenticated user can look up only its own idempotency keys, whichever principal the
+            // request names.
             let row = RowKey(idempotencyKey: key, authorizedReader?.authorizer.principal.user ?? principal)
             guard let known = coordination.value(row, as: IdempotencyRecord.self) else {
                 return coordination.wasEvicted(row) ? .expired : .unknown
@@ -244,7 +245,8 @@ extension Coordination {
 
 // MARK: - Retention
 
-/// Tracks the expiry of outcomes by recording the last sequence number of each hour.
+/// Tracks when idempotency records expire. Every hour it notes the latest sequence number, and records up to
+/// that number expire a day later.
 struct OutcomeExpiry: BinaryCodable {
     /// The retention period in hours.
     static let count = 24
@@ -252,7 +254,7 @@ struct OutcomeExpiry: BinaryCodable {
 
     var timer: UInt64
     var ends: [UInt64] = []
-    /// Records with this number or a lower one have expired.
+    /// Idempotency records with this sequence number or a lower one have expired.
     var expiredUpTo: UInt64 = 0
 
     init(timer: UInt64) { self.timer = timer }
@@ -271,7 +273,8 @@ struct OutcomeExpiry: BinaryCodable {
 extension Coordination {
     private static let hour: Int64 = 3_600_000
 
-    /// Adds a row to the age index, so that it expires after a day. Returns its number in that index.
+    /// Adds a row to the index that orders idempotency records by age, so that the row expires after a day.
+    /// Returns the row's sequence number in that index.
     @discardableResult mutating func trackExpiry(_ row: RowKey) -> UInt64 {
         let number = nextNumber()
         set(RowKey(.outcomeAge, number), bytes: row.bytes)
@@ -282,7 +285,7 @@ extension Coordination {
         return number
     }
 
-    /// Handles the hourly timer.
+    /// Handles the hourly timer that marks day-old idempotency records as expired.
     mutating func endOutcomeHour() {
         guard var hours = value(OutcomeExpiry.key, as: OutcomeExpiry.self) else { return }
         hours.ends.append(lastNumber)
@@ -290,7 +293,8 @@ extension Coordination {
         outcomes.expiredUpTo = hours.expiredUpTo
         if outcomes.count == 0 {
             remove(OutcomeExpiry.key)
-            // The newest record is never evicted, so all evicted records are older and have expired too.
+            // No records are left, so the newest one has expired (it is never evicted early). All evicted
+            // records were older, so their hashes are no longer needed.
             removeEvictedKeys()
             outcomes = OutcomeSummary()
             return
@@ -299,7 +303,7 @@ extension Coordination {
         set(OutcomeExpiry.key, hours)
     }
 
-    /// Recomputes the values that are derived from the rows.
+    /// Recomputes the in-memory totals and cached values from the rows, as after loading a checkpoint.
     mutating func recount() {
         if isPlanted(.restoreForgetsWaiters) { keys(RowKey(.lockWaiter)).forEach { remove($0) } }
         taskCounts = value(RowKey(.taskCounts)) ?? TaskCounts()
@@ -329,9 +333,10 @@ extension Coordination {
         footprint = counted
     }
 
-    /// Totals of the outcome rows, so that a command without an idempotency key needs no lookup.
+    /// In-memory totals of the stored idempotency and cancellation records. They let a command without an
+    /// idempotency key skip looking up those rows.
     struct OutcomeSummary: Sendable {
-        /// The number of rows in the age index.
+        /// The number of stored idempotency and cancellation records.
         var count = 0
         /// The total size in bytes of the keys and values of the outcome rows.
         var bytes = 0
@@ -339,11 +344,12 @@ extension Coordination {
         var waiting = 0
         /// The number and total size of large records.
         var largeCount = 0, largeBytes = 0
-        /// The number of the oldest record.
+        /// The sequence number of the oldest idempotency or cancellation record.
         var oldest: UInt64 = 0
-        /// Records with this number or a lower one have expired.
+        /// Idempotency records with this sequence number or a lower one have expired.
         var expiredUpTo: UInt64 = 0
-        /// Whether any request ids may have been cancelled.
+        /// Whether any request may have been cancelled by id. If false, commands skip the check for a
+        /// cancellation.
         var hasCancelled = false
     }
 }

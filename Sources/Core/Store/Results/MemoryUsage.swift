@@ -73,7 +73,8 @@ struct RowFootprint: Sendable, Equatable {
 }
 
 extension Keyspace {
-    /// The approximate size of keys, history and coordination rows, without their overhead in memory.
+    /// The approximate size in bytes of the keys, revision history and coordination rows, without their
+    /// overhead in memory.
     package var stateBytes: Int { logicalBytes + historyBytes + coordination.byteCount }
 
     /// The approximate size of a checkpoint.

@@ -1,7 +1,7 @@
 public import Primitives
 
-// The state records the log position and status of each recent write, so that a client that lost the response
-// can query it on any node.
+// The replicated state records the log position and status of each recent write, so that a client that lost
+// the response can ask any node for the result.
 
 /// The category of a command's outcome. The raw values are part of the checkpoint format and must never be
 /// reused.
@@ -56,14 +56,16 @@ struct RequestLog: Sendable {
     static let limit = 131_072
     private static let chunkSize = 1_024
 
-    /// Fixed-size chunks, so that after the keyspace is copied, the next command copies only one of them.
+    /// The records, in fixed-size chunks. After the keyspace is copied, the next command then copies only one
+    /// chunk instead of all records.
     private var chunks: [[RequestRecord]] = []
     /// The number of records removed from the first chunk.
     private var removedCount = 0
     private(set) var count = 0
     /// A checksum of all records that were ever appended.
     private(set) var checksum = WordHash()
-    /// The latest request time of any removed record. Requests up to this time may be missing.
+    /// The latest arrival time of any request whose record was removed. Requests that arrived up to this time
+    /// may be missing from the log.
     private(set) var evictedUpTo = WallTime(milliseconds: 0)
 
     mutating func append(_ record: RequestRecord) {
@@ -112,7 +114,7 @@ extension RequestID {
 // MARK: - Binary encoding
 
 extension RequestLog {
-    /// Writes the checksum and the time up to which records were removed.
+    /// Writes the request log's checksum and `evictedUpTo` time, which precede its records in a checkpoint.
     func encodeHead(into writer: inout ByteWriter) {
         writer.fixed(checksum.value)
         writer.signed(evictedUpTo.milliseconds)
@@ -142,7 +144,7 @@ extension RequestLog {
         evictedUpTo = WallTime(milliseconds: try unsafe reader.signed())
     }
 
-    /// Reads the records of one block.
+    /// Reads the request records of one checkpoint block.
     mutating func read(_ reader: inout RawReader) throws(ByteReaderError) {
         let savedChecksum = checksum
         var (index, term, revision): (UInt64, UInt64, UInt64) = (0, 0, 0)

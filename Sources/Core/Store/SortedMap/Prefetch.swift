@@ -1,7 +1,7 @@
 import CMemory
 
-// Records are scattered across the heap, so a scan would stall on a cache miss at each one. Prefetching the
-// next records halves the time.
+// Records are scattered across the heap, so a scan would stall on a CPU cache miss at each one. Prefetching
+// the next records halves the scan time.
 
 /// CPU cache prefetching.
 enum Prefetch {

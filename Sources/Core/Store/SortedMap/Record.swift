@@ -22,7 +22,7 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
         var leaseCount: Int { Int(counts >> 25) }
     }
 
-    /// The number of bytes before the key.
+    /// The number of bytes in a record's allocation before the key: the Swift object header and `Header`.
     static let headerSize = 47
 
     /// The overhead of a record besides its data: object header, record header, allocator and map slot.
@@ -72,8 +72,8 @@ final class Record: ManagedBuffer<Record.Header, UInt8> {
             modRevision: modRevision, version: 0, lease: cause)
     }
 
-    /// `header`, read without the exclusivity checks of a class property. That is safe because it is
-    /// immutable.
+    /// The record's `header`, read without the exclusivity checks of a class property. That is safe because
+    /// the header is immutable.
     @inline(__always) private var uncheckedHeader: Header {
         unsafe withUnsafeMutablePointerToHeader { unsafe $0.pointee }
     }
@@ -129,12 +129,11 @@ enum ByKey: SortOrder {
     static func searchKey(of record: Record) -> SearchKey { unsafe SearchKey(record.key) }
 }
 
-/// An immutable version of a key that shares the store's memory, so it is cheap to copy and stays valid
-/// indefinitely.
+/// An immutable version of a key. It shares the store's memory, so it is cheap to copy.
 ///
-/// A row keeps its bytes in memory even after the store has released them.
+/// A row stays valid, and keeps that memory allocated, even after the store has dropped the version.
 public struct Row: Sendable {
-    /// The record is immutable, so sharing it is safe.
+    /// `nonisolated(unsafe)` is safe because the record is immutable.
     nonisolated(unsafe) let record: Record
 
     init(_ record: Record) { unsafe self.record = record }
@@ -171,7 +170,7 @@ public struct Row: Sendable {
         }
     }
 
-    /// The same version as an item.
+    /// This key version as an ``Item``.
     public var item: Item { Item(self) }
 
     /// Appends the key to `output`.
@@ -185,7 +184,8 @@ public struct Row: Sendable {
 
     /// Calls `body` with the key's bytes. The pointer must not escape.
     public func withKey<Result>(_ body: (UnsafeRawBufferPointer) throws -> Result) rethrows -> Result {
-        // Avoid reference counting, which would cost more than the rest of a scan.
+        // Access the record without retaining it, because reference counting would cost more than the rest of
+        // a scan.
         try unsafe Unmanaged.passUnretained(record)._withUnsafeGuaranteedRef { try unsafe body($0.key) }
     }
     /// Calls `body` with the value's bytes. The pointer must not escape.

@@ -1,5 +1,5 @@
-// The lexicographic byte order of a `SortedMap`. It compares eight bytes at a time, because the standard
-// library compares them one by one.
+// Key comparison for `SortedMap`, in lexicographic byte order. It compares eight bytes at a time, which is
+// faster than the standard library's bytewise comparison.
 
 /// A borrowed key in a sorted map.
 ///
@@ -9,8 +9,8 @@
 
     init(_ text: UnsafeRawBufferPointer) { unsafe self.text = unsafe text }
 
-    /// Returns a negative number if `a` sorts first, and zero if the keys are equal. The first `start` bytes
-    /// of both must exist and be equal.
+    /// Compares two keys: negative if `a` sorts first, zero if they are equal, positive otherwise. The first
+    /// `start` bytes are skipped, and must exist and be equal in both.
     static func compare(_ a: SearchKey, _ b: SearchKey, from start: Int = 0) -> Int {
         unsafe compare(a.text, b.text, from: start)
     }
@@ -67,7 +67,8 @@ protocol SortOrder {
     static func searchKey(of element: Element) -> SearchKey
 }
 
-/// The key between two children of a node. It is a minimal copy, so that it keeps no element alive.
+/// The separator key between two children of a B+tree node. It stores its own shortest possible copy of the
+/// bytes, so that it keeps no element alive.
 final class Separator: ManagedBuffer<Int, UInt8> {
     /// Returns the shortest key that is above `left` and not above `right`.
     static func between(_ left: SearchKey, _ right: SearchKey) -> Separator {

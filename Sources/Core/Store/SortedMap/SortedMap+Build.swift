@@ -4,11 +4,14 @@ extension SortedMap {
     /// Builds a map from elements in ascending order.
     struct Builder: Sendable {
         private let leafCapacity, innerCapacity: Int
-        /// Leaves are left partly empty, so that the first writes do not split all of them.
+        /// The number of elements to put in each leaf. It is below the capacity, so that the first insertions
+        /// do not split every leaf.
         private let fillTarget: Int
-        /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
+        /// The finished leaves. `nonisolated(unsafe)` is safe because a `TreeNode` is mutated only if it is
+        /// uniquely referenced.
         nonisolated(unsafe) private var leaves: [TreeNode] = []
-        /// The leaf that is being filled. It is mutated only if it is uniquely referenced.
+        /// The leaf that is being filled. `nonisolated(unsafe)` is safe because a `TreeNode` is mutated only
+        /// if it is uniquely referenced.
         nonisolated(unsafe) private var leaf: TreeNode
         private var count = 0
 

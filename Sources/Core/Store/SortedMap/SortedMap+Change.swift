@@ -8,8 +8,8 @@ extension SortedMap {
         let right: TreeNode
     }
 
-    /// The position of an element, or its insertion point, in an unshared leaf. Valid until the map next
-    /// changes.
+    /// The position of an element, or its insertion point, in a leaf that no other copy of the map shares.
+    /// Valid until the map next changes.
     @unsafe struct Position {
         fileprivate let leaf: NodeView
         fileprivate let slot: Int
@@ -110,7 +110,8 @@ extension SortedMap {
 
     // MARK: Splitting
 
-    /// Inserts an element into a full leaf. The path to it must already be unshared.
+    /// Inserts an element into a full leaf by splitting the leaf. The nodes on the path to the leaf must
+    /// already be uniquely owned by this map.
     private mutating func insertSplitting(_ element: Unmanaged<Element>, at target: SearchKey) {
         guard let split = unsafe Self.insert(element, at: target, into: NodeView(root), isLast: true) else {
             return
@@ -194,7 +195,8 @@ extension SortedMap {
         unsafe node.setSeparator(index, Unmanaged.passRetained(split.separator).toOpaque())
     }
 
-    /// Moves the slots from `middle` on, without the separator of the first of them, into a new node.
+    /// Moves the slots from `middle` on into a new right sibling and returns it. The separator at `middle` is
+    /// not moved, because a node's first slot has no separator.
     private static func splitNode(_ node: NodeView, at middle: Int) -> TreeNode {
         let right = unsafe TreeNode.make(isLeaf: node.isLeaf, capacity: node.capacity)
         let rightView = unsafe NodeView(right)
@@ -229,8 +231,8 @@ extension SortedMap {
     }
 
     /// Removes all elements from `start` up to but excluding `end`, one leaf at a time. The caller takes
-    /// ownership of the references. They are returned in lists of at least `part` elements, to avoid
-    /// reallocating one long list.
+    /// ownership of the removed references. They are returned in several arrays of about `part` elements, to
+    /// avoid regrowing one huge array.
     mutating func removeAll(
         from start: SearchKey, to end: SearchKey?, inPartsOf part: Int = .max
     ) -> [[Unmanaged<Element>]] {
@@ -247,7 +249,8 @@ extension SortedMap {
             for slot in slots { unsafe removed[last].append(Self.element(leaf.reference(slot))) }
             unsafe leaf.close(slots)
             changeCount(by: -slots.count)
-            // The key is still valid, because its element was removed but not released.
+            // `target` points into a removed element. It is still valid, because that element has not been
+            // released.
             unsafe rebalanceIfUnderfull(leaf, at: target)
         }
     }
@@ -332,7 +335,8 @@ extension SortedMap {
         let hasSamePrefix = unsafe SearchKey.compare(left.commonBytes, right.commonBytes) == 0
         if hasSamePrefix { unsafe all.setCommon(left.commonBytes) }
         if unsafe !all.isLeaf {
-            // The parent's separator moves down, because the right child had none in slot 0.
+            // The right child's first slot had no separator, so give it the parent's separator between the
+            // two children.
             let between = unsafe Unmanaged<Separator>.fromOpaque(node.separator(index)).takeUnretainedValue()
             unsafe replaceSeparator(all, left.count, by: between, hadOne: false)
         }
@@ -353,7 +357,8 @@ extension SortedMap {
         }
     }
 
-    /// Sets a separator and its prefix.
+    /// Sets the separator key of slot `index`, and updates the slot's cached key prefix. If `hadOne` is set,
+    /// releases the old separator.
     private static func replaceSeparator(
         _ node: NodeView, _ index: Int, by separator: Separator, hadOne: Bool
     ) {

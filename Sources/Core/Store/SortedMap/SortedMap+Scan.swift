@@ -17,13 +17,13 @@ extension SortedMap {
             unsafe slot = -1
         }
 
-        /// The current element, unretained, or nil beyond the ends.
+        /// The current element, unretained, or nil if the cursor is beyond either end of the map.
         var element: Unmanaged<Element>? {
             guard unsafe slot >= 0, unsafe slot < leaf.count else { return nil }
             return unsafe SortedMap.element(leaf.reference(slot))
         }
 
-        /// The current element's key, or nil beyond the ends.
+        /// The current element's key, or nil if the cursor is beyond either end of the map.
         var searchKey: SearchKey? {
             guard unsafe slot >= 0, unsafe slot < leaf.count else { return nil }
             return unsafe SortedMap.searchKey(leaf.reference(slot))

@@ -7,7 +7,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     /// The number of elements.
     private(set) var count = 0
-    /// Nodes are mutated only if they are uniquely referenced: see `TreeNode`.
+    /// The root node. `nonisolated(unsafe)` is safe because a `TreeNode` is mutated only if it is uniquely
+    /// referenced.
     nonisolated(unsafe) var root: TreeNode
     /// The maximum number of elements per leaf and of children per inner node.
     let leafCapacity, innerCapacity: Int
@@ -43,7 +44,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe node.isLeaf ? searchKey(node.reference(slot)) : node.separatorKey(slot)
     }
 
-    /// Returns the first keyed slot whose key is not before `target`, and whether the keys are equal.
+    /// Returns the node's first slot whose key is not before `target`, and whether that key equals `target`.
+    /// Slot 0 of an inner node has no key and is skipped.
     static func lowerBound(_ node: NodeView, _ target: SearchKey) -> (slot: Int, found: Bool) {
         let common = unsafe node.common
         let first = unsafe node.firstKeyedSlot
@@ -59,7 +61,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
         let prefix = unsafe SearchKey.prefix(of: target.text, skipping: common)
         var low = unsafe node.firstSlot(in: first..<max(first, count), notBelow: prefix)
         guard low < count, unsafe node.prefix(low) == prefix else { return (low, false) }
-        // With equal prefixes, compare the full keys. There is almost always only one such slot.
+        // The slot's cached eight-byte prefix equals the target's, so compare the full keys. Almost always,
+        // only one slot has this prefix.
         var high = low + 1
         if high < count, unsafe node.prefix(high) == prefix {
             high = unsafe prefix == .max ? count : node.firstSlot(in: high..<count, notBelow: prefix + 1)
@@ -89,7 +92,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
 
     // MARK: Prefixes
 
-    /// Recomputes a node's common prefix from its first and last key, and then its slot prefixes.
+    /// Recomputes the prefix that all of a node's keys share, and then each slot's cached eight bytes after
+    /// that prefix.
     static func refresh(_ node: NodeView) {
         let first = unsafe node.firstKeyedSlot
         let last = unsafe node.count - 1
@@ -101,8 +105,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
         unsafe setPrefixes(node)
     }
 
-    /// Calls `refresh` only if some slot prefixes are equal, because reading all keys is expensive. The
-    /// prefixes must already be valid.
+    /// Recomputes a node's cached key prefixes, but only if two slots have the same prefix, because `refresh`
+    /// reads every key. The existing prefixes must be valid.
     static func refreshIfAmbiguous(_ node: NodeView) {
         var slot = unsafe node.firstKeyedSlot + 1
         while unsafe slot < node.count {
@@ -111,7 +115,8 @@ struct SortedMap<Order: SortOrder>: Sendable {
         }
     }
 
-    /// Shortens a node's common prefix to the part that `text` shares, before that key is inserted.
+    /// Prepares a node for inserting the key `text`: shortens the prefix that the node's keys share to the
+    /// part that `text` also has.
     static func admit(_ text: UnsafeRawBufferPointer, to node: NodeView) {
         if unsafe node.count <= node.firstKeyedSlot {
             return unsafe node.setCommon(UnsafeRawBufferPointer(rebasing: text.prefix(TreeNode.commonLimit)))

@@ -1,12 +1,12 @@
-// The memory layout of a tree node. Everything follows the header in one allocation:
+// The memory layout of a B+tree node. After the header, one allocation holds:
 //
-//     32 common bytes | prefix and reference of slot 0, of slot 1 … | separator of slot 0 … (inner nodes)
+//     common key prefix (32 bytes) | (prefix, reference) per slot | separator per slot (inner nodes)
 //
-// A leaf's references are elements, and an inner node's are children. Separator i (there is none at 0) is
-// above everything in child i - 1 and not above anything in child i. The `common` bytes that all keys of the
-// node begin with are stored once, so that the slot prefixes hold the bytes in which the keys differ.
+// A reference is an element in a leaf, and a child in an inner node. Separator i is above every key in child
+// i - 1 and not above any key in child i; slot 0 has none.
 //
-// Each prefix is stored next to its reference, because a search needs both. That saves a cache miss.
+// The bytes that all keys of the node begin with are stored once, and each slot caches the next eight bytes
+// of its key. That prefix is next to the slot's reference, which saves a search a cache miss.
 
 /// A copy-on-write node of a `SortedMap`.
 ///
@@ -22,7 +22,8 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
 
     /// A node's entry for one element or child.
     @unsafe struct Slot {
-        /// The eight bytes of the key after the common prefix: see `SearchKey.prefix(of:skipping:)`.
+        /// The key's next eight bytes after the prefix that all keys of the node share. See
+        /// `SearchKey.prefix(of:skipping:)`.
         var prefix: UInt64
         /// The element or child, which the node owns.
         var reference: UnsafeRawPointer
@@ -90,7 +91,7 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe UnsafeRawBufferPointer(start: memory, count: common)
     }
 
-    /// Sets the common prefix. `text` may alias the current one.
+    /// Sets the prefix that all keys of the node share. `text` may point into the current prefix.
     func setCommon(_ text: UnsafeRawBufferPointer) {
         unsafe header.pointee.common = UInt8(text.count)
         if text.count > 0 { unsafe memory.copyMemory(from: text.baseAddress!, byteCount: text.count) }
@@ -139,9 +140,9 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
     /// Returns the first slot of `range` whose prefix is not below `prefix`, or the range's end if there is
     /// none.
     ///
-    /// It checks every fourth slot, which is one per cache line, and then the four candidates. The loads of
-    /// the first pass are independent, so the CPU fetches their cache lines in parallel, whereas a binary
-    /// search would wait for each in turn.
+    /// The first pass checks every fourth slot (one per cache line), and the second checks the four remaining
+    /// candidates. This beats a binary search, because the CPU can fetch the first pass's cache lines in
+    /// parallel.
     func firstSlot(in range: Range<Int>, notBelow prefix: UInt64) -> Int {
         var result = range.lowerBound
         var index = range.lowerBound &+ 3
@@ -180,8 +181,8 @@ final class TreeNode: ManagedBuffer<TreeNode.Header, UInt64> {
         unsafe count -= slots.count
     }
 
-    /// Appends and retains slots of another node of the same kind. If the source's slot 0 does not become
-    /// slot 0 here, the caller must set its separator.
+    /// Appends copies of some slots of `source`, a node of the same kind, and retains their references. Slot
+    /// 0 of `source` has no separator, so if it lands in a later slot here, the caller must set one.
     func append(_ source: NodeView, _ range: Range<Int>) {
         let start = unsafe count
         unsafe move(source, range)

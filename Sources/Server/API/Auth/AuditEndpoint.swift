@@ -31,7 +31,7 @@ public struct AuditQuery: Sendable, Equatable {
     /// Selects records after this ID; nil selects all retained records.
     public var after: TransitionID?
 
-    /// Creates a query.
+    /// Creates a filter for audit records.
     public init(user: String? = nil, after: TransitionID? = nil) { (self.user, self.after) = (user, after) }
 }
 

@@ -12,7 +12,7 @@ public struct AuditedRequest: Sendable {
     public let method: HTTP.Method
     /// The matched route; nil if none matched or the request was rejected before routing.
     public let route: RouteIndex?
-    /// Whether the request is mutating. Renewals do not count.
+    /// Whether the request can change state. Renewals of leases, locks and claims do not count.
     public let isMutating: Bool
     let path: [UInt8]
     let query: [UInt8]
@@ -32,10 +32,11 @@ public struct AuditedRequest: Sendable {
         (self.path, self.query, self.items) = (path, query, items)
     }
 
-    /// Captures a request that was parsed into `plan`. This is a static function, because an initializer
-    /// would copy both arguments.
+    /// Captures the audited parts of a request and its parsed form (`plan`). This is a static function,
+    /// because an initializer would copy both arguments.
     public static func of(_ request: HTTP.Request, _ plan: Plan, on route: RouteIndex?) -> AuditedRequest {
-        // Almost all reads return here. The exception is an inbox GET, which can consume messages.
+        // Requests with safe methods are not mutating, so they return here. The exception is a GET of an
+        // inbox, which can consume messages.
         let isSafe = request.method == .get || request.method == .head || request.method == .options
         guard let route, !isSafe || route == RouteID.readInbox.index || route == RouteID.streamInbox.index,
             plan.isMutating, !route.entry.isRenewal
@@ -59,7 +60,8 @@ public struct AuditRecord: Sendable {
     public var id = TransitionID(process: 0, number: 0)
     /// The node's wall-clock time when it responded.
     public var time = WallTime(milliseconds: 0)
-    /// The authenticated principal, or for a 401 the claimed user if that user exists; nil if unknown.
+    /// The authenticated principal. For a 401 response, it is the user that the request claimed to be, if
+    /// that user exists. Otherwise nil.
     public var principal: Principal?
     /// The name in the client's TLS certificate.
     public var certificate: String?
@@ -168,7 +170,7 @@ extension HTTPAPI {
         return format == .events ? Array("id: \(record.id)\n".utf8) + line : line
     }
 
-    /// Renders the audit file line which reports that `count` records were dropped at this point.
+    /// Renders an audit file line that reports that `count` records were dropped.
     public func lostRecordsLine(_ count: UInt64, at time: WallTime) -> [UInt8] {
         watchLine("lost", .lines) { json in
             json.field("lost", count)

@@ -441,7 +441,8 @@ extension JSONWriter {
 }
 
 extension HTTPAPI {
-    /// Converts an authorization failure, or a rejected change to users, roles or tokens, to a problem.
+    /// Converts an authorization failure, or a rejected change to users, roles or tokens, to an HTTP error
+    /// (`Problem`).
     package static func problem(_ rejection: AccessRejection) -> Problem {
         switch rejection {
         case .denied(let user, let permission, let kind, let name):

@@ -23,8 +23,8 @@ package enum TokenFormat {
 
     private static let prefix = Array("parley-".utf8)
 
-    /// Parses bytes directly because this runs for every request, and splitting a `String` is ten times
-    /// slower.
+    /// Parses a bearer token. It works on bytes because it runs for every request, and splitting a `String`
+    /// is ten times slower.
     fileprivate static func parse(_ text: ArraySlice<UInt8>) -> Credentials {
         guard text.starts(with: prefix) else { return .malformed }
         let rest = text.dropFirst(prefix.count)
@@ -52,7 +52,8 @@ extension HTTPAPI {
         switch String(decoding: field[..<space], as: UTF8.self).lowercased() {
         case "bearer": return TokenFormat.parse(rest)
         case "basic":
-            // Reuse the JSON reader's Base64 decoder (RFC 7617, section 2).
+            // Basic credentials are Base64 (RFC 7617, section 2). Wrap them in quotes to reuse the JSON
+            // reader's Base64 decoder.
             var reader = try? JSONReader([0x22] + rest + [0x22])
             guard let bytes = try? reader?.base64(), let colon = bytes.firstIndex(of: UInt8(ascii: ":"))
             else {
@@ -65,7 +66,7 @@ extension HTTPAPI {
         }
     }
 
-    /// The name of the route whose body may hold a password.
+    /// The name of the login route, whose request body may hold a password.
     static let login = "login"
 
     /// The largest body that is parsed for a client that is not authenticated.
@@ -80,8 +81,8 @@ extension HTTPAPI {
             .contentTooLarge, "the body of \(entry.pattern) must be at most \(Self.maxAnonymousBody) bytes")
     }
 
-    /// Whether the route serves this method without credentials. Load balancers check `HEAD /leader`, which
-    /// has no body and shows less than `/health`.
+    /// Whether the route serves this method without credentials. `HEAD /leader` is public because load
+    /// balancers probe it, and it reveals less than the public `/health`.
     package static func isPublic(_ method: HTTP.Method, _ route: RouteIndex) -> Bool {
         route.entry.authorization == .anonymous || method == .head && route == RouteID.leader.index
     }
@@ -104,7 +105,8 @@ extension HTTPAPI {
         var traits = RequestTraits()
         traits.read(from: request)
         traits.readDestination(of: request)
-        // The host was already validated, so the error can be ignored.
+        // Called only to record the allowed CORS origin in `traits`. The host was already validated, so an
+        // error can be ignored.
         try? hosts.check(request, traits: &traits)
         return traits
     }

@@ -12,8 +12,8 @@ public enum RouteAuthorization: Sendable, Equatable {
         /// The URL path names the resource. If the path has no name, or resources of this kind are unnamed,
         /// the request covers all resources of the kind.
         case path
-        /// The request names no specific resource. Results that the client may not read are filtered out, and
-        /// forbidden operations are rejected individually.
+        /// The request names no specific resource, as in a listing. Results that the client may not read are
+        /// filtered out, and forbidden operations are rejected individually.
         case some
         /// A query parameter names the resource. Without that parameter, the request covers all resources of
         /// the kind.
@@ -21,9 +21,9 @@ public enum RouteAuthorization: Sendable, Equatable {
         /// The `prefix` parameter selects the resources. Without that parameter, the request covers all
         /// resources of the kind.
         case prefix
-        /// The kind of the task whose ID is in the path.
+        /// The path has a task ID, and the permission is checked against that task's kind.
         case task
-        /// The recipients of the messages in the body.
+        /// The permission is checked against the recipients of the messages in the request body.
         case recipients
     }
 
@@ -48,13 +48,14 @@ public enum RouteAuthorization: Sendable, Equatable {
     }
     static func admin(_ kind: ResourceKind) -> RouteAuthorization { .permission(.admin, kind, .path) }
 
-    /// The permission that an action declares.
+    /// Returns the route authorization for the permission that the action type declares.
     static func of<A: AuthorizedAction>(_: A.Type, _ source: ResourceSource = .path) -> RouteAuthorization {
         let permission = A().permission
         return .permission(permission.permission, permission.kind, source)
     }
 
-    /// The permission that a lock action declares, for one kind of lock.
+    /// Returns the route authorization for a lock action, applied to locks, elections or semaphores according
+    /// to `kind`.
     static func of<A: LockAction>(_: A.Type, _ kind: LockKind) -> RouteAuthorization {
         .permission(A().permission.permission, kind.resourceKind, .path)
     }
@@ -94,7 +95,8 @@ extension HTTPAPI {
                 return [RequiredPermission(action, kind)]
             }
             guard kind == .participants else { return [RequiredPermission(action, kind, .name(name))] }
-            // A participant's step also sends messages. In the path, `*` means all nodes.
+            // Also require write permission on each recipient of any messages that the request sends, as a
+            // participant step does. The recipient `*` means all nodes.
             let inboxPermission = RequiredPermission(action, kind, inbox(name))
             return [inboxPermission]
                 + plan.recipients.map { RequiredPermission(.write, kind, $0) }.filter {
@@ -132,7 +134,7 @@ extension Plan {
             case .local(let plan): if case .step(let step) = plan.view { step.messages } else { [] }
             default: []
             }
-        // Malformed messages are rejected elsewhere.
+        // Only collect the recipients' names here. Validating the messages is not part of authorization.
         return plans.flatMap { plan in
             plan.to == .all ? [ResourceScope.whole] : plan.names.map { ResourceScope.name(HTTPAPI.inbox($0)) }
         }

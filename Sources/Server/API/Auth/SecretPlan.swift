@@ -1,5 +1,5 @@
-// Writes that involve a secret. The receiving node generates tokens and hashes passwords (on a separate
-// thread), so the log never contains a usable credential.
+// Writes that involve a secret. The node that receives the request generates tokens and hashes passwords (on
+// a separate thread), so the Raft log never contains a usable credential.
 
 import HTTP
 package import Store
@@ -63,8 +63,9 @@ extension RouteEntry {
             )
     ) -> RouteEntry {
         RouteEntry(name, method, pattern, authorization, Parameter.routing) { api, request throws(Problem) in
-            // Idempotency keys are rejected for two reasons: a replayed response could not include the
-            // secret, and the cluster would store a hash of a request that may contain a password.
+            // Reject idempotency keys for two reasons. A replayed response could not include the secret,
+            // which is not stored. And the stored request fingerprint would be a hash of a body that may
+            // contain a password.
             guard request.http.field("idempotency-key") == nil else {
                 throw Problem(.badRequest, "\(method.name) \(pattern) does not support Idempotency-Key")
                     .with("header", .text("Idempotency-Key"))

@@ -61,7 +61,7 @@ public struct BackupInfo: Sendable {
     let bytes: Int
     let revision: Revision
     let time: WallTime
-    /// The CRC-32C of the file; nil if it was not read.
+    /// The CRC-32C of the backup file; nil if the file has not been read to compute it.
     let checksum: UInt32?
 
     /// Creates the metadata.
@@ -105,12 +105,13 @@ extension RouteEntry {
         RouteEntry(name, method, pattern, authorization, Parameter.freshness) {
             api, request throws(Problem) in
             let query = try query(request)
-            // An existing backup is immutable, so reading it needs no linearizable read.
+            // Only creating a backup or fetching `latest` needs a linearizable read. Existing backups are
+            // immutable, so a stale read is enough for them.
             let isNew = query == .create || request.capture.elementsEqual("latest".utf8)
             var freshness = try api.freshness(
                 request.parameters,
                 defaultLevel: isNew ? .linearizable : .stale(maxLag: nil, orLinearizable: false))
-            // Writing a large backup takes a while.
+            // Default to the maximum timeout, because writing a large backup takes a while.
             if request.parameters[.timeout] == nil { freshness.timeout = api.settings.limits.maximumTimeout }
             return .local(
                 LocalPlan(

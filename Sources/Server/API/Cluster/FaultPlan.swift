@@ -29,7 +29,8 @@ public struct FaultPlan: Sendable {
     public let traits: RequestTraits
 }
 
-/// A node's active faults, and which nodes applied a change to them.
+/// The faults that are active on a node and, after a request to change faults, which nodes applied the
+/// change.
 public struct FaultStatus: Sendable {
     /// An active fault.
     public struct Item: Sendable {
@@ -69,7 +70,7 @@ public struct FaultStatus: Sendable {
 
     /// The active faults, oldest first.
     public var items: [Item]
-    /// The totals for all faults on this node, including removed ones.
+    /// How often any fault took effect on this node, including faults that were since removed.
     public var total: FaultHits
     /// The nodes that applied the requested change to the faults.
     public var appliedOn: [String] = []
@@ -77,7 +78,7 @@ public struct FaultStatus: Sendable {
     public var unreachable: [String] = []
     /// The nodes that rejected the requested change, for example because they run without `--enable-faults`.
     public var rejectedBy: [String] = []
-    /// Whether the fault is new rather than a replacement.
+    /// Whether the request injected a new fault instead of replacing an existing one.
     public var isNew = false
     /// The IDs of the removed faults.
     public var healed: [String] = []

@@ -229,7 +229,8 @@ extension RouteEntry {
                 json.field("demote", names { $0.role == .learner && part($0) == .voter })
                 json.field("voters", names { after.contains($0.id) })
                 json.field("quorum", after.count / 2 + 1)
-                // Joint consensus needs a majority of both the old and the new voters.
+                // During the change, joint consensus needs a majority of both the old and the new voters, so
+                // the smaller failure tolerance applies.
                 json.field("may_fail_meanwhile", min((before.count - 1) / 2, (after.count - 1) / 2))
                 json.field("may_fail_then", (after.count - 1) / 2)
             }
@@ -243,7 +244,8 @@ extension WritePlan {
         guard let change = membershipChange else { return self }
         var plan = self
         plan.responseKind = .act(RouteEntry.form(of: change, status: status))
-        // A response without a body would look like success.
+        // If the change is not committed yet, ignore `Prefer: return=minimal`. A response without a body
+        // would look like success.
         if status != .committed { plan.traits.flags.remove(.minimal) }
         return plan
     }
@@ -261,7 +263,7 @@ extension DesiredRole {
 }
 
 extension HTTPAPI {
-    /// Converts a rejected membership change to a problem.
+    /// Converts a rejected membership change to an HTTP error (`Problem`).
     static func problem(_ rejection: MembershipRejection) -> Problem {
         switch rejection {
         case .notFound(let name):

@@ -24,11 +24,11 @@ package struct MembershipRequest: Sendable {
     package let targets: [ClusterMember]
     /// How long the response may wait, from the start of the request.
     package let wait: Instant.TimeAmount
-    /// Whether the response waits for a new voter that is not running. A node that asks to join starts
-    /// running only after it has received the response.
+    /// Whether the response also waits for new voters that are not running yet. A node that asks to join must
+    /// not wait for itself, because it starts only after it gets the response.
     package let waitsForAbsentVoters: Bool
 
-    /// Returns nil unless `plan` is a membership change and `outcome` accepted it.
+    /// Returns nil unless the write (`plan`) is a membership change and `outcome` shows that it was accepted.
     package init?(_ plan: WritePlan, _ outcome: Outcome) {
         guard case .act(let form) = plan.responseKind, let change = plan.membershipChange else { return nil }
         var outcome = outcome

@@ -1,4 +1,5 @@
-// A node's view of itself and the cluster, as plain values that the runtime fills in for a ``LocalPlan``.
+// A node's view of itself and the cluster, as plain values. The node runtime fills them in to answer a
+// node-local request (``LocalPlan``).
 
 public import Clocks
 public import Links
@@ -13,12 +14,13 @@ public struct NodeStatus: Sendable {
     public var id = NodeID.zero
     /// The cluster's identifier.
     public var clusterID = ClusterID.zero
-    /// The ID of the log that began with the cluster's bootstrap or latest restore; nil until the cluster has
-    /// agreed on one.
+    /// The history ID (the cluster's random identity), which changes when the cluster is restored from a
+    /// backup; nil until the cluster has agreed on one.
     public var historyID: HistoryID?
-    /// The newest data format version that all members support.
+    /// The format level: the newest version of the data formats that all members support.
     public var level = FormatLevel.first
-    /// The members that prevent an upgrade to the newest format level that this node supports.
+    /// The members whose older release keeps the cluster below the newest format level that this node
+    /// supports.
     public var membersBlockingUpgrade: [String] = []
     /// This node's Raft role.
     public var role = Role.follower
@@ -64,7 +66,7 @@ public struct NodeStatus: Sendable {
     public var lag = Instant.TimeAmount.zero
     /// Whether the disk has too little free space for writes.
     public var isLowOnDiskSpace = false
-    /// Warnings for the operator that do not fail a check.
+    /// Warnings for the operator that do not fail any health check.
     public var warnings: [String] = []
     /// Whether the node is stopping.
     public var isShuttingDown = false
@@ -74,7 +76,7 @@ public struct NodeStatus: Sendable {
     public var minElectionTimeout = Instant.TimeAmount.zero
     /// The longest election timeout.
     public var maxElectionTimeout = Instant.TimeAmount.zero
-    /// The time until Raft's next deadline.
+    /// The time until Raft's next timer, such as the election or heartbeat timer, is due.
     public var deadlineIn: Instant.TimeAmount?
     /// The target of a leadership transfer in progress.
     public var transferTarget: String?
@@ -88,7 +90,7 @@ public struct NodeStatus: Sendable {
     public var members: [Member] = []
     /// The links to the other nodes, sorted by name.
     public var links: [Peer] = []
-    /// The number of messages in the requested inbox, or in this node's own.
+    /// The number of messages in the inbox that the request names or, by default, in this node's own inbox.
     public var inboxDepth = 0
     /// The messages in the requested inbox.
     public var inboxItems: [InboxItem] = []
@@ -96,19 +98,21 @@ public struct NodeStatus: Sendable {
     public var participantLocation = ParticipantLocation.local
     /// The requested participant's published state, if any.
     public var participantState: ParticipantState?
-    /// The reason why the participant's state at the requested time is unknown.
+    /// If the request asked for a participant's state at a past time, the reason why that state is
+    /// unavailable.
     public var pastGap: PastStateError?
-    /// The result of the requested step.
+    /// The result of a participant's atomic step (consume messages, publish state, send messages), if the
+    /// request was one.
     public var step: Result<StepOutcome, StepError>?
     /// The requested global snapshot.
     public var snapshot: GlobalSnapshot?
-    /// The number of messages that an acknowledgement removed.
+    /// The number of messages that the request acknowledged and removed from an inbox.
     public var acknowledgedCount = 0
     /// Raft role changes, oldest first.
     public var transitions: [TransitionRecord] = []
     /// The requested log entries, in index order.
     public var logEntries: [LogEntry] = []
-    /// The checks of all probes, in display order.
+    /// The health checks of all probes (liveness, readiness and startup), in display order.
     public var checks: [Check] = []
     /// The metrics, encoded in the requested format.
     public var metrics: [UInt8] = []
@@ -206,11 +210,12 @@ extension NodeStatus {
 
         /// The statistics of a datagram link.
         public struct DatagramStats: Sendable {
-            /// Whether the peer's current process has responded to this node's process.
+            /// Whether the peer has responded to this node since either of them last restarted.
             public var isConnected: Bool
             /// The time from sending a message to its acknowledgement.
             public var roundTrip: Instant.TimeAmount?
-            /// The counters for each delivery guarantee.
+            /// The message counters of the link, one set per delivery guarantee (such as unreliable or
+            /// reliable).
             public var counters: LinkCounters
 
             /// Creates the statistics.
@@ -273,10 +278,10 @@ extension NodeStatus {
         public var trace: TraceContext?
         /// The sender's logical timestamps, where known.
         public var stamp: Stamp
-        /// The position in the total order of a message that is stored in the Raft log; nil for other
-        /// messages.
+        /// For a message stored in the Raft log, its position in the total order of such messages; nil for
+        /// other messages.
         public var order: UInt64?
-        /// The number of deliveries so far, as far as the inbox's node knows.
+        /// How many times the message has been delivered, as far as the node that hosts the inbox knows.
         public var attempt = 1
         /// Whether a duplicate arrived while the message was in the inbox.
         public var isDuplicate = false
@@ -318,7 +323,7 @@ extension NodeStatus {
     }
 }
 
-/// The result of a ``TransferPlan``.
+/// The result of a leadership transfer request (``TransferPlan``).
 public enum TransferOutcome: Sendable, Equatable {
     /// `to` is the leader and has committed an entry in `term`.
     case transferred(from: String, to: String, term: Term)
@@ -338,11 +343,12 @@ public struct ClockStatus: Sendable {
     public var monotonic: Instant
     /// The kernel's bound on the wall clock's error (NTP, RFC 5905); nil if the clock is not synchronized.
     public var errorBound: Instant.TimeAmount?
-    /// The logical clocks after the requested operation.
+    /// The logical clock values (Lamport, hybrid and vector) after the requested operation.
     public var stamp: Stamp
     /// The reason why the logical clocks were not updated.
     public var rejection: ClockError?
-    /// Each node's clock offset estimates, this node first. Nodes that have not reported yet are omitted.
+    /// For each node, its estimates of the other nodes' clock offsets. This node comes first, and nodes that
+    /// have not reported yet are omitted.
     public var rows: [Row] = []
     /// The time interval on which a majority of the nodes' clocks agree.
     public var agreement: ClockAgreement?
@@ -355,7 +361,7 @@ public struct ClockStatus: Sendable {
         package var name: String
         /// How far each other clock is ahead of this node's, and the error bound, in microseconds.
         public var offsets: [(name: String, estimate: Int64, error: Int64)]
-        /// The age of the report.
+        /// The time since the node reported these offsets.
         public var age: Instant.TimeAmount
 
         /// Creates a row.

@@ -27,7 +27,7 @@ extension HTTPAPI {
 
     /// Compares two timestamps from the request body without reading any clock.
     func compareClocks(_ request: RequestContext) throws(Problem) -> HTTP.Response {
-        // The comparison never waits, but the timeout is still accepted and validated.
+        // Validate the `timeout` parameter but ignore its value, because the comparison never waits.
         _ = try timeout(request.parameters)
         try expectJSON(request.http)
         var stamps: [String: StampFields] = [:]
@@ -78,7 +78,7 @@ extension HTTPAPI {
 
     /// Parses `Parley-Clock`, the client's hybrid logical time when it sent the request.
     public func clock(of request: HTTP.Request) -> ClockHeader {
-        // Almost every request returns here.
+        // Fast path: almost no request has this header.
         guard let text = request.field("parley-clock") else { return .none }
         if request.fields(named: "parley-clock").count == 1, let time = HybridTime(Array(text)) {
             return .time(time)

@@ -7,8 +7,8 @@ import Primitives
 
 extension HTTPAPI {
     func planFault(_ route: RouteID, _ request: RequestContext) throws(Problem) -> FaultPlan {
-        // The timeout is accepted and validated but not used, because a fault change reaches the nodes within
-        // two seconds.
+        // Validate the `timeout` parameter but ignore its value. A fault change always completes within two
+        // seconds.
         _ = try timeout(request.parameters)
         return FaultPlan(action: try action(route, request), traits: request.traits)
     }

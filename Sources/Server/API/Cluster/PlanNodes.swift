@@ -6,7 +6,7 @@ import Primitives
 import WatchProtocol
 
 extension HTTPAPI {
-    /// Plans `GET /state`, which returns the current state or, with `watch`, streams the node's state
+    /// Parses `GET /state`, which returns the node's current state or, with `watch`, streams its state
     /// transitions.
     func planState(_ request: RequestContext) throws(Problem) -> Plan {
         let node = try request.parameters.text(.node)
@@ -41,7 +41,8 @@ extension HTTPAPI {
         case .members: return .members
         case .member: return .member(try request.name("member name"))
         case .leader:
-            // Load balancers probe with various methods.
+            // Treat any method other than GET as a load balancer's probe, which asks whether this node is the
+            // leader.
             let isCheck = request.http.method != .get
             return .leader(onlyHere: try request.parameters.flag(.here) || isCheck)
         case .raft: return .raft

@@ -1,4 +1,5 @@
-// Specifications of a node's algorithms, and streams of their state transitions.
+// Routes that return the state machine specifications of a node's algorithms (such as Raft and locks), and
+// stream their state transitions.
 
 public import Clocks
 public import HTTP
@@ -23,7 +24,7 @@ public struct TransitionPlan: Sendable {
 public struct TransitionQuery: Sendable, Equatable {
     /// The algorithms to include; empty includes all.
     public var algorithms: Set<String>
-    /// The subject to include; nil includes all.
+    /// The node, lease or lock whose transitions to include; nil includes all.
     public var subject: String?
     /// Selects transitions after this ID; nil selects all retained transitions.
     public var after: TransitionID?
@@ -43,7 +44,7 @@ public struct TransitionQuery: Sendable, Equatable {
 
 /// Identifies a transition or an audit record within one node process, such as `18f2a-7`.
 public struct TransitionID: Hashable, Sendable, CustomStringConvertible {
-    /// Changes each time the node restarts.
+    /// Identifies the node's process. It changes each time the node restarts.
     public let process: UInt64
     /// The sequence number within the process, starting at 1.
     public let number: UInt64
@@ -61,7 +62,7 @@ public struct TransitionID: Hashable, Sendable, CustomStringConvertible {
         self.init(process: process, number: number)
     }
 
-    /// The process in hexadecimal, a dash and the sequence number.
+    /// The ID as text: `process` in hexadecimal, a dash and the sequence number.
     public var description: String { String(process, radix: 16) + "-\(number)" }
 }
 
@@ -91,7 +92,8 @@ public struct TransitionRecord: Sendable {
     public var time: WallTime
     /// The node's hybrid logical time of the transition, which increases strictly.
     public var hybrid: HybridTime
-    /// The permission needed to read the subject.
+    /// The permission that a client needs to see this transition: that of reading the resource whose state
+    /// changed.
     package var requiredPermission = RequiredPermission(.read, .cluster)
 
     /// Creates a record.

@@ -86,9 +86,10 @@ extension HTTPAPI {
         json.field("unix_ms", status.wall.milliseconds)
         if status.correction != 0 { json.field("correction_ms", milliseconds(status.correction)) }
         json.field("synchronized", status.errorBound != nil && status.correction == 0)
-        // Without an error bound there is no uncertainty interval to report.
+        // The remaining fields need an error bound. There is none if the clock is unsynchronized or the node
+        // is correcting it.
         guard let bound = status.errorBound, status.correction == 0 else { return }
-        // The clock is read in whole milliseconds, rounded down.
+        // Add 1 ms to the error bound, because the clock reading is rounded down to whole milliseconds.
         json.field("error_bound_ms", bound.milliseconds + 1)
         guard uncertainty else { return }
         let (minimum, maximum) = (bound.milliseconds + 1, bound.milliseconds + 2)

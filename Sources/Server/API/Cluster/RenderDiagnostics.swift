@@ -3,7 +3,7 @@ package import HTTP
 import JSON
 
 extension HTTPAPI {
-    /// Renders the doctor's diagnostic report.
+    /// Renders the cluster's diagnostic report (the `doctor` route).
     package func render(
         _ report: Report, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {

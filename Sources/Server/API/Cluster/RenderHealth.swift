@@ -81,7 +81,8 @@ extension HTTPAPI {
                 json.field("health", isHealthy ? "true" : "false")
                 json.field("reason", reason)
             }
-            // Without faults, the object has exactly the same members as etcd's.
+            // Add `faults` only if some are active, so that the response normally has exactly the same fields
+            // as etcd's.
             if let faults = status.faults, !faults.items.isEmpty { write(faults: faults, to: &json) }
             json.endObject()
         }

@@ -1,4 +1,4 @@
-// GET /verify: the replicas' digests at one log index.
+// `GET /verify`, which compares the hashes (digests) of all replicas' states at one log index.
 
 public import HTTP
 import JSON
@@ -15,11 +15,11 @@ public struct Verification: Sendable {
         case diverged
         /// The digests differ, and none has a majority.
         case undecided
-        /// The member was already out of service.
+        /// The member had already stopped serving requests, because its data cannot be trusted.
         case outOfService = "out_of_service"
         /// The member did not respond.
         case unreachable
-        /// The member did not reach the index in time.
+        /// The member did not apply the log up to the compared index in time.
         case behind
         /// The member responded but computed no digest.
         case skipped
@@ -42,7 +42,7 @@ public struct Verification: Sendable {
     let index: LogIndex
     let members: [Member]
 
-    /// Creates the result for this index.
+    /// Creates the result of comparing the members' states at this log index.
     public init(index: LogIndex, members: [Member]) { (self.index, self.members) = (index, members) }
 
     /// The overall result: `consistent`, `diverged`, or `incomplete` if no member has diverged but some
@@ -78,7 +78,7 @@ public struct Verification: Sendable {
 extension RouteEntry {
     static let verification: [RouteEntry] = [
         RouteEntry("verify", .get, "/verify", .admin(.cluster), [.timeout]) { api, request throws(Problem) in
-            // Hashing a large state takes a while.
+            // Use a longer default timeout, because hashing a large state takes a while.
             let timeout =
                 request.parameters[.timeout] == nil
                 ? api.settings.limits.maximumTimeout : try api.timeout(request.parameters)

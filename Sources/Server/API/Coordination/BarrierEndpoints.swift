@@ -130,7 +130,7 @@ extension HTTPAPI {
         return problem.with("broken_by", .text(member))
     }
 
-    /// Converts a rejected barrier operation to a problem.
+    /// Converts a rejected barrier operation to an HTTP error (`Problem`).
     static func problem(_ rejection: BarrierRejection) -> Problem {
         switch rejection {
         case .notFound(let name):

@@ -19,7 +19,8 @@ extension RouteEntry {
                 return .json { write(group, in: keyspace, to: &$0) }
             }.awaiting(RowKey(.group, name))
         },
-        // Returns a member's partitions. With `wait`, responds once the generation is greater than `after`.
+        // Returns a group member's partitions. With `wait`, responds once the assignment's generation
+        // (version) is greater than `after`.
         read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait, .lease])
         { api, request throws(Problem) in
             try request.parameters.require(.after, for: .wait)
@@ -61,8 +62,9 @@ extension RouteEntry {
             var fields = try RequestFieldDecoder(request, joinPattern, .parameters, api)
             var claim = ClaimMembership()
             try claim.fields(&fields)
-            // A member that polls also uses a join without `hold` or `lease` as its heartbeat. Such a join
-            // therefore must not be treated as a new process that replaces the member.
+            // A join with neither the `hold` nor the `lease` parameter may be a polling member's heartbeat.
+            // Send it as a plain join, so that it does not replace the existing member as a new process
+            // would.
             guard try request.parameters.flag(.hold) || claim.lease != nil else {
                 return .write(try plan(claim.join, .post, request, api, allowsHold: true, render: render))
             }
@@ -209,7 +211,7 @@ extension HTTPAPI {
         return json.take()
     }
 
-    /// Converts a rejected group operation to a problem.
+    /// Converts a rejected group operation to an HTTP error (`Problem`).
     static func problem(_ rejection: GroupRejection) -> Problem {
         switch rejection {
         case .notFound(let name):
@@ -253,8 +255,8 @@ extension HTTPAPI {
 }
 
 extension WritePlan {
-    /// If this write joins a group and replaces an earlier process of the same name, returns the plain join
-    /// that older nodes understand, for use during a rolling upgrade. Nil for any other write.
+    /// For a group join that replaces an earlier process of the same name, the equivalent plain join, which
+    /// older nodes understand during a rolling upgrade. Nil for any other write.
     public var withoutFencing: WritePlan? {
         guard case .operation(.coordinate(.act(let action))) = change,
             let claim = action.value as? ClaimMembership, claim.lease == nil

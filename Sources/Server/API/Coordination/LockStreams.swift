@@ -16,7 +16,7 @@ public struct LockView: Hashable, Sendable {
     /// The stream format.
     public let format: WatchFormat
 
-    /// Creates a view.
+    /// Creates the parameters of a lock or election stream.
     public init(_ lock: LockID, limit: Int, format: WatchFormat) {
         self.lock = lock
         self.limit = limit
@@ -28,7 +28,7 @@ public struct LockView: Hashable, Sendable {
 public struct LockWatch: Sendable {
     /// The stream's content.
     public let view: LockView
-    /// The number of states after which the stream ends; nil for no limit.
+    /// The stream ends after it has sent this many lock states; nil for no limit.
     public let maxItems: Int?
     /// The time after which the stream ends; nil for no limit.
     public let wait: Instant.TimeAmount?
@@ -44,7 +44,8 @@ public struct LockWatch: Sendable {
 extension HTTPAPI {
     func planLockWatch(_ kind: LockKind, _ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
-        // Every change is sent in full to every watcher, so streams have a lower limit than one-time reads.
+        // Cap `limit` at the default page size, lower than for a one-time read, because every change sends
+        // the whole list to every watcher.
         let maxItems = UInt64(settings.limits.pageCount)
         let limit = try parameters.number(.limit, in: 1...maxItems) ?? maxItems
         let view = LockView(
@@ -69,7 +70,8 @@ extension HTTPAPI {
     /// time-dependent fields. An election without a winner has a `null` leader.
     public func line(of view: LockView, in keyspace: borrowing Keyspace) -> [UInt8] {
         let snapshot = LockSnapshot(of: view.lock, in: keyspace, limit: view.limit)
-        // Omit timers, because their remaining time changes constantly and with every renewal.
+        // Use a context without timer information, so that remaining times, which change constantly, are left
+        // out of the stream.
         let context = ResponseContext(revision: keyspace.revision)
         return watchLine("change", view.format) { write(snapshot, context, to: &$0) }
     }

@@ -5,8 +5,8 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Plans `POST /leases?ttl=30s`. With `hold`, the node renews the new lease while the connection stays
-    /// open.
+    /// Parses `POST /leases?ttl=30s`. With the `hold` parameter, the node renews the new lease while the
+    /// connection stays open.
     func planGrantLease(_ request: RequestContext) throws(Problem) -> Plan {
         enum OnExpire: String { case delete, release }
         let parameters = request.parameters
@@ -39,25 +39,25 @@ extension HTTPAPI {
         return .write(try hold(GrantLease(terms), request))
     }
 
-    /// `POST /leases/{id}/renew`.
+    /// Parses `POST /leases/{id}/renew`.
     func planRenewLease(_ request: RequestContext) throws(Problem) -> Plan {
         let id = try leaseID(request)
         let timeToLive = try timeToLive(request.parameters)
         return .write(try lease(RenewLease(id: id, timeToLive: timeToLive), request))
     }
 
-    /// Plans `GET /leases/{id}/hold`, which renews a lease while the connection stays open.
+    /// Parses `GET /leases/{id}/hold`, which renews a lease while the connection stays open.
     func planHoldLease(_ request: RequestContext) throws(Problem) -> Plan {
         .write(
             try holding(try lease(RenewLease(id: try leaseID(request), timeToLive: nil), request), request))
     }
 
-    /// `DELETE /leases/{id}`.
+    /// Parses `DELETE /leases/{id}`, which revokes a lease.
     func planRevokeLease(_ request: RequestContext) throws(Problem) -> Plan {
         .write(try lease(RevokeLease(id: try leaseID(request)), request))
     }
 
-    /// `GET /leases`, `GET /leases/{id}`.
+    /// Parses `GET /leases` and `GET /leases/{id}`.
     func planLeases(_ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         var after: String?
@@ -130,8 +130,8 @@ extension HTTPAPI {
         try applyingHoldParameter(try lease(action, request), request)
     }
 
-    /// Applies the `hold` parameter to a write that grants something under a lease. With `hold`, the lease is
-    /// renewed while the connection stays open.
+    /// Handles the `hold` query parameter of a write that grants a lease, lock or similar resource. With
+    /// `hold`, the node keeps renewing the lease while the connection stays open.
     func applyingHoldParameter(_ plan: WritePlan, _ request: RequestContext) throws(Problem) -> WritePlan {
         try request.parameters.require(.hold, for: .onDisconnect)
         return try request.parameters.flag(.hold) ? holding(plan, request) : plan

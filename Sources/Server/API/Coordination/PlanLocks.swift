@@ -5,7 +5,7 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Plans a lock, election or semaphore request.
+    /// Parses a lock, election or semaphore request.
     func planLock(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         switch route {
         case .acquireLock: return .write(try acquire(.lock, request))
@@ -155,7 +155,7 @@ extension HTTPAPI {
 }
 
 extension LockKind {
-    /// The kind with its indefinite article, for messages.
+    /// The lock kind with its indefinite article, such as "an election", for error messages.
     var nameWithArticle: String {
         switch self {
         case .lock: "a lock"

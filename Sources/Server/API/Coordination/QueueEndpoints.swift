@@ -98,7 +98,7 @@ extension RouteEntry {
 }
 
 extension HTTPAPI {
-    /// Converts a rejected queue operation to a problem.
+    /// Converts a rejected queue operation to an HTTP error (`Problem`).
     static func problem(_ rejection: QueueRejection) -> Problem {
         switch rejection {
         case .notFound(let name):

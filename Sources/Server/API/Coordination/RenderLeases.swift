@@ -137,7 +137,7 @@ extension HTTPAPI {
     }
 }
 
-// MARK: - Hold streams
+// MARK: - Lease keep-alive streams
 
 extension HTTPAPI {
     /// Turns a write's response into the head of a stream that keeps a lease alive (`hold`). The response

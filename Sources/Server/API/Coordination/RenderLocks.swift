@@ -17,8 +17,8 @@ extension HTTPAPI {
         }
         switch outcome {
         case .granted(let grant):
-            // A lease that was created for this lock alone starts when the lock is granted. Reporting the
-            // lease's full TTL keeps a replayed response identical to the original.
+            // For a lease created just for this lock, report the full TTL instead of the time left now. The
+            // lease started with the grant, and a replayed response then matches the original.
             let remaining = grant.lease.isPrivate ? grant.lease.settings.timeToLive : nil
             return respond { write(grant, remaining: remaining, to: &$0) }
         case .proclaimed(let grant): return respond { write(grant, remaining: nil, to: &$0) }
@@ -52,7 +52,7 @@ extension HTTPAPI {
         }
     }
 
-    /// Converts a rejected lock operation to a problem.
+    /// Converts a rejected lock operation to an HTTP error (`Problem`).
     func lockProblem(_ rejection: LockRejection, _ context: ResponseContext) -> Problem {
         switch rejection {
         case .held(let block): return problem(block, context)

@@ -2,8 +2,8 @@
 // user with exactly these.
 
 extension Help {
-    /// Returns `text`, followed by its permissions if it has examples. The cheat sheet's topic is the empty
-    /// string.
+    /// Returns a help topic's `text`, followed by the permissions that its examples need, if any. The empty
+    /// topic is the cheat sheet.
     static func withPermissions(_ text: String, topic: String) -> String {
         guard let grants = permissions[topic] else { return text }
         let extra = text.contains("(admin)") ? "Lines marked (admin) also need admin=cluster.\n" : ""

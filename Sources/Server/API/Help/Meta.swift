@@ -9,7 +9,8 @@ extension HTTPAPI {
     func meta(_ route: RouteID, _ request: RequestContext) throws(Problem) -> HTTP.Response {
         switch route {
         case .root:
-            // Browsers list text/html explicitly, whereas curl accepts any type.
+            // Serve HTML only to clients that prefer it. Browsers list text/html explicitly, whereas curl
+            // accepts any type.
             let prefersHTML = AcceptedTypes(of: request.http).prefers("text/html", over: "text/plain")
             var response =
                 prefersHTML

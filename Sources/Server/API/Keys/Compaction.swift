@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// `GET /compaction`.
+    /// Parses `GET /compaction`, which returns the retention settings of the revision history.
     func planCompaction(_ request: RequestContext) throws(Problem) -> Plan {
         .read(
             ReadPlan(
@@ -14,7 +14,7 @@ extension HTTPAPI {
                 traits: request.traits))
     }
 
-    /// Plans `PATCH /compaction?max_revisions=1000`. Omitted settings are unchanged.
+    /// Parses `PATCH /compaction?max_revisions=1000`. Omitted settings are unchanged.
     func planChangeCompaction(_ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         var command = HistoryCommand()
@@ -45,7 +45,7 @@ extension HTTPAPI {
         writeResponse(plan, revision: context.revision, context: context) { json in write(bounds, to: &json) }
     }
 
-    /// Renders the retention settings and the current size of the history.
+    /// Renders the retention settings and the current size of the revision history.
     func renderCompaction(
         _ keyspace: borrowing Keyspace, traits: RequestTraits, context: ResponseContext
     ) -> HTTP.Response {

@@ -17,7 +17,8 @@ public struct DiffQuery: Sendable {
     let withValues: Bool
     let link: PageLink
 
-    /// Returns a hash that is the same for all pages of one diff.
+    /// Returns a hash of the diff's query. Page cursors include it, so that a cursor cannot be used with a
+    /// different query.
     static func fingerprint(_ range: KeyRange, withValues: Bool) -> UInt64 {
         var writer = ByteWriter()
         writer.string("diff")
@@ -30,7 +31,7 @@ public struct DiffQuery: Sendable {
 }
 
 extension HTTPAPI {
-    /// `GET /diff?prefix=a/&from=17&to=42`.
+    /// Parses a request such as `GET /diff?prefix=a/&from=17&to=42`.
     func planDiff(_ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         let range = try range(parameters).range

@@ -32,11 +32,11 @@ public struct ImportPlan: Sendable {
     public let traits: RequestTraits
     /// The request's path and query, for the location of a redirect.
     public let target: [UInt8]
-    /// The request's idempotency key, from which each command's key is derived.
+    /// The request's idempotency key. Each of the import's commands gets its own key derived from this one.
     let idempotencyKey: IdempotencyKey?
     var reader: ImportReader
     var report = ImportReport()
-    /// The number of commands that have an outcome.
+    /// The number of the import's commands that have completed so far.
     var committed = 0
     /// The outcome of the first command, if that command failed in a way that fails the whole import.
     var rejection: BatchOutcome?
@@ -46,12 +46,12 @@ public struct ImportPlan: Sendable {
     /// The commands that are parsed and have no outcome yet.
     var batches: [Batch] { reader.batches }
 
-    /// The error that kept the first command from reaching the store, if any.
+    /// The error if the import's first command was not committed or its outcome is unknown; otherwise nil.
     public var failure: ProblemCode? {
         if case .failed(let code) = rejection { code } else { nil }
     }
 
-    /// Does a bounded amount of work.
+    /// Advances the import by a bounded amount of work, and returns what the node must do next.
     public mutating func next() -> Step {
         guard rejection == nil else { return .finish }
         if reader.batches.isEmpty { reader.readChunk() }
@@ -61,8 +61,8 @@ public struct ImportPlan: Sendable {
         if let batch = reader.batches.first {
             return .commit(batch, idempotencyKey: idempotencyKey?.part(committed))
         }
-        // Until the first command is committed, keep the invalid lines: the "no line can be imported" error
-        // lists them.
+        // Move invalid lines to the report only after the first command is committed. Until then they are
+        // needed for the error that says no line can be imported.
         if committed > 0 { report.add(reader.takeReportableBadLines()) }
         guard reader.isAtEnd, committed == 0 || reader.badLines.isEmpty else { return .pause }
         if committed > 0 { report.finish(unlisted: reader.droppedBadLines) }
@@ -73,11 +73,13 @@ public struct ImportPlan: Sendable {
     public mutating func record(_ outcome: BatchOutcome) {
         switch outcome {
         case .failed where committed == 0: rejection = outcome
-        // Skip the remaining lines, so that an import is never applied out of order.
+        // This command may not have been applied. Skip all remaining lines, so that lines are never applied
+        // out of order.
         case .failed: skipReason = .noLeader
         case .outcome(.rejected(let reason)) where committed == 0 && !reason.affectsOnlyOneKey:
             rejection = outcome
-        // The idempotency key was used for a different request, or was cancelled.
+        // With an idempotency key, a rejection can mean that the key was reused or cancelled, so skip the
+        // remaining lines.
         case .outcome(.rejected) where idempotencyKey != nil: skipReason = .overloaded
         case .outcome: break
         }
@@ -103,7 +105,8 @@ public enum BatchOutcome: Sendable {
 }
 
 extension Rejection {
-    /// Whether the rejection concerns only this command's key, and not the other lines.
+    /// Whether the rejection concerns only one imported key, so that the import's other lines can still
+    /// succeed.
     fileprivate var affectsOnlyOneKey: Bool {
         switch self {
         case .preconditionFailed, .coordination: true

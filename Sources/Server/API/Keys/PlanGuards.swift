@@ -1,4 +1,4 @@
-// Parsing of transaction guards from JSON.
+// Parsing of transaction guards (the conditions in `if`) from JSON.
 
 import HTTP
 import JSON
@@ -63,7 +63,8 @@ extension TransactionReader {
         }
     }
 
-    /// Parses a guard's lock or lease member. Returns false if `name` is not one of them.
+    /// Parses a JSON field of a transaction guard that refers to a lock or lease. Returns false if `name` is
+    /// not such a field.
     private mutating func parseLockOrLeaseMember(
         _ name: String, _ path: String, _ fields: inout LockAndLeaseFields
     ) throws -> Bool {

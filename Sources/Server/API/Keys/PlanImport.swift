@@ -23,8 +23,8 @@ extension HTTPAPI {
     }
 }
 
-/// Collects lines into commands of bounded size. A key appears at most once per command, so that every line
-/// has its own outcome.
+/// Groups the lines of an import into commands of bounded size. A key appears at most once per command, so
+/// that every line has its own outcome.
 struct ImportReader: Sendable {
     /// An invalid line and its error.
     struct BadLine: Sendable {
@@ -33,10 +33,12 @@ struct ImportReader: Sendable {
         let detail: String
     }
 
-    /// One step reads at most `linesPerStep` lines, and stops after the line that reaches `bytesPerStep`.
+    /// One call of `readChunk` parses at most `linesPerStep` lines, and stops once it has read `bytesPerStep`
+    /// bytes.
     private static let linesPerStep = 512, bytesPerStep = 256 << 10
 
-    /// Complete commands and bad lines that have not been taken yet, in body order.
+    /// The finished commands and the invalid lines that the caller has not yet removed, in the order of the
+    /// request body.
     private(set) var batches: [ImportPlan.Batch] = []
     private(set) var badLines: ArraySlice<BadLine> = []
     /// The number of invalid lines beyond ``ImportReport/maxListedFailures``. These lines are counted but not
@@ -148,7 +150,8 @@ struct ImportReader: Sendable {
     }
 
     private func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
-        // Don't parse a line that exceeds the largest key and value with every byte escaped.
+        // Reject without parsing a line that is too long to be valid, even if every byte of the largest key
+        // and value were a six-byte JSON escape.
         guard line.count <= 6 * (limits.keyBytes + limits.valueBytes) + 4096 else {
             return .failure(Problem(.contentTooLarge, "a value must be at most \(limits.valueBytes) bytes"))
         }
@@ -189,7 +192,7 @@ private struct LineFields {
         timeToLive.map { .dedicated(milliseconds: $0) } ?? leaseID.map { .existing($0) }
     }
 
-    /// Exported fields that an import ignores, because it assigns new revisions.
+    /// Fields that an export writes but an import ignores, because imported keys get new revisions.
     private static let ignoredFields: Set<String> = ["revision", "create_revision", "version", "size"]
 
     mutating func read(_ line: ArraySlice<UInt8>) throws(Problem) {

@@ -54,7 +54,7 @@ extension HTTPAPI {
             at: at)
     }
 
-    /// Returns the time that `at` specifies, if any.
+    /// Parses the `at` parameter, the past wall-clock time to read at; nil if it is absent.
     private func instant(_ parameters: Parameters) throws(Problem) -> WallTime? {
         try parameters.reject(.rev, .wait, .after, with: .at)
         return try parameters.instant(.at)
@@ -114,7 +114,8 @@ extension HTTPAPI {
         query.delimiter = delimiter
     }
 
-    /// Returns the long-poll timeout. Only a conditional read has something to wait for.
+    /// Parses `wait`, the long-poll timeout. It applies only to a conditional read, which waits for a change
+    /// from the version that the client has.
     private func wait(_ parameters: Parameters, isConditional: Bool) throws(Problem) -> Instant.TimeAmount? {
         let maximum = settings.limits.maximumWait
         if let wait = try parameters.duration(.wait, maximum: maximum) {

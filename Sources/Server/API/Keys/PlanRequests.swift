@@ -5,7 +5,7 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// `GET /requests/{id}`.
+    /// Parses `GET /requests/{id}`, which looks up the outcome of an earlier request.
     func planRequest(_ request: RequestContext) throws(Problem) -> Plan {
         .read(
             ReadPlan(
@@ -13,7 +13,7 @@ extension HTTPAPI {
                 freshness: try freshness(request.parameters), wait: nil, traits: request.traits))
     }
 
-    /// `POST /requests/{id}/cancel`.
+    /// Parses `POST /requests/{id}/cancel`.
     func planCancelRequest(_ request: RequestContext) throws(Problem) -> Plan {
         .write(
             try write(

@@ -162,7 +162,7 @@ struct TransactionReader {
         "key", "key_b64", "value", "value_b64", "prev", "ttl", "ttl_ms", "lease", "keep_lease",
     ]
 
-    /// Parses a put's lease member. Returns nil for `"keep_lease":false`.
+    /// Parses the JSON field `name` that selects a put's lease. Returns nil for `"keep_lease":false`.
     private mutating func leaseChoice(_ name: String, _ path: String) throws -> LeaseChoice? {
         switch name {
         case "lease": return .existing(try leaseID(path))
@@ -334,7 +334,7 @@ struct Target {
     /// Whether neither a key nor a range was specified.
     var isEmpty: Bool { key == nil && !isRange }
 
-    /// Parses a key or range member. Returns false if `name` is not one of them.
+    /// Parses a JSON field that specifies a key or key range. Returns false if `name` is not such a field.
     mutating func parseMember(_ name: String, _ reader: inout JSONReader) throws -> Bool {
         switch name {
         case "key" where key == nil: key = try reader.bytes()

@@ -37,7 +37,8 @@ extension HTTPAPI {
         return .write(try write(.operation(operation), .put(key: key), requestContext, condition: source))
     }
 
-    /// Returns the content type to store with a value. The form type that curl sends by default is ignored.
+    /// Returns the content type to store with a value. Ignores `application/x-www-form-urlencoded`, which
+    /// curl sends by default.
     private func contentType(_ request: HTTP.Request) throws(Problem) -> String? {
         guard let field = request.field("content-type"), !field.isEmpty else { return nil }
         let type = String(decoding: field, as: UTF8.self)
@@ -147,7 +148,8 @@ extension HTTPAPI {
             guard revisions.count <= 1 else {
                 throw Problem(.badRequest, "If-Match on a write must be one revision, not a list")
             }
-            // A tag that no key can have, such as a weak one, matches nothing (RFC 9110, 13.1.1).
+            // If the entity tag cannot match any key, as with a weak tag (RFC 9110, 13.1.1), require an
+            // impossible revision so that the precondition fails.
             return (.revision(revisions.first ?? WritePlan.noRevision), .ifMatch)
         case nil: break
         }

@@ -8,8 +8,8 @@ import Store
 extension HTTPAPI {
     /// Renders a finished import.
     ///
-    /// If the first command did not reach the store or was rejected there, the response is that command's
-    /// error. Otherwise the status is 200 and each line has its own revision or error.
+    /// If the import's first command was not committed or was rejected as a whole, the response is that
+    /// command's error. Otherwise the status is 200 and each line has its own revision or error.
     public func render(import plan: ImportPlan, context: ResponseContext) -> HTTP.Response {
         if let code = plan.failure { return problem(code, traits: plan.traits, context: context) }
         if case .outcome(.rejected(let rejection)) = plan.rejection {
@@ -28,8 +28,8 @@ extension HTTPAPI {
         return response
     }
 
-    /// Converts a rejected import command to a problem. If the cause is a stale fencing token, all later
-    /// commands fail the same way, because such a token never becomes valid again.
+    /// Converts a rejected import command to the error reported for its lines. A stale fencing token also
+    /// fails all later commands, because it never becomes valid again.
     fileprivate static func importProblem(_ rejection: Rejection) -> Problem {
         switch rejection {
         case .keyReused: keyReused
@@ -67,7 +67,8 @@ struct ImportReport: Sendable {
         write(line, result(index, of: outcome))
     }
 
-    /// Adds the last line. `unlisted` counts failed lines that were never added.
+    /// Appends the final summary line. `unlisted` is the number of further failed lines that were counted but
+    /// not added to the report.
     mutating func finish(unlisted: Int) {
         let listed = min(failed, Self.maxListedFailures)
         failed += unlisted

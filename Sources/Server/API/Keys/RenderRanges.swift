@@ -54,7 +54,7 @@ extension HTTPAPI {
             found = change.row.hasKeyIn(range)
             return !found
         }
-        // If the history was compacted, assume a change rather than risk missing one.
+        // If the revisions since `after` were compacted, assume a change rather than risk missing one.
         if case .failure = result { return after < keyspace.revision }
         return found
     }

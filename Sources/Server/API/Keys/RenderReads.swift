@@ -20,7 +20,8 @@ public enum ReadResult: Sendable {
     /// The response is too slow to render on the event loop. Render it again on another thread, with
     /// ``ResponseContext/isOffloaded`` set.
     case offload
-    /// Nothing has changed yet. Render again after a change, and with `isFinal` when the wait ends.
+    /// The long poll's data has not changed yet. Render again after a change, or with `isFinal` set when the
+    /// wait times out.
     case wait
 }
 
@@ -35,8 +36,9 @@ extension HTTPAPI {
             return render(plan, at: at, keyspace: keyspace, context: context, isFinal: isFinal)
         }
         let canWait = plan.wait != nil && !isFinal
-        // Reject a client that has seen a revision which this cluster never reached. Server-sent event
-        // streams report that error inside the stream instead.
+        // If the client has seen a revision that this cluster never reached, the cluster was restored or
+        // recreated, so reject the read. Server-sent event streams report that error inside the stream
+        // instead.
         if !plan.traits.flags.contains(.events),
             let problem = Self.otherHistory(than: plan.knownRevision, keyspace.revision, context)
         {
@@ -156,9 +158,9 @@ extension HTTPAPI {
         if let row {
             return row.modRevision > after || (row.modRevision < after && after < keyspace.firstRevision)
         }
-        // The key is absent, which counts as a change if the key was deleted after revision `after`. If those
-        // revisions were compacted, assume such a deletion. With `after` 0, the client has seen no version
-        // and is waiting for the key to be created.
+        // The key is absent. That is a change if the key was deleted after revision `after`, which is assumed
+        // if those revisions were compacted. `after` 0 means that the client is waiting for the key to be
+        // created.
         if after == .zero { return false }
         if after < keyspace.compactRevision { return true }
         return !keyspace.history(of: query.key, after: after, limit: 1).changes.isEmpty

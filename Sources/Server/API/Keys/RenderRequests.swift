@@ -73,7 +73,7 @@ extension OutcomeStatus {
         }
     }
 
-    /// The HTTP status of the original response.
+    /// The HTTP status that the original request's response had.
     fileprivate var status: Int? {
         switch self {
         case .applied: 200

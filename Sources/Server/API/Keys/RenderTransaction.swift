@@ -136,7 +136,7 @@ extension HTTPAPI {
         }
     }
 
-    /// Converts a rejected transaction to a problem.
+    /// Converts a rejected transaction to an HTTP error (`Problem`).
     static func problem(_ rejection: TransactionRejection, of transaction: Transaction) -> Problem {
         switch rejection {
         case .conditionsFailed(let failed):
@@ -168,8 +168,8 @@ extension HTTPAPI {
         }
     }
 
-    /// Returns the JSON path of a transaction's operation, such as `then[1].txn.then[0]`. The rejection does
-    /// not record which branch ran, so the path says `ops` where the branch could be `then` or `else`.
+    /// Returns the JSON path of a transaction's operation, such as `then[1].txn.then[0]`. Where the rejection
+    /// does not show whether `then` or `else` ran, the path uses `ops` instead.
     private static func field(_ indexPath: [Int], of transaction: Transaction) -> String {
         var components: [String] = []
         var current: Transaction? = transaction
@@ -210,8 +210,8 @@ extension HTTPAPI {
 }
 
 extension Transaction.Condition {
-    /// The JSON field for a failed guard's actual value. Nil for a key's value, which may be large, and for
-    /// values that are written separately.
+    /// The name of the JSON field that reports what a failed condition found. Nil for a condition on a key's
+    /// value, which may be large, and for conditions whose details are written separately.
     fileprivate var actualName: String? {
         switch self {
         case .value, .revision, .lease, .leaseExists, .held: nil

@@ -17,13 +17,13 @@ extension HTTPAPI {
             guard traits.flags.contains(.events) else {
                 return .response(self.problem(problem, traits: traits, context: context))
             }
-            // A browser would retry the same request forever, so send the error as an event and continue from
-            // the current revision.
+            // A browser's `EventSource` would retry the failed request forever. Instead, send the error as an
+            // event and continue from the current revision.
             head.body += Array("id: \(keyspace.revision)\n".utf8) + line(problem, .events, context: context)
             request.start = .from(keyspace.revision.next)
         }
-        // Report a start revision in the future immediately, so that the client can notice that the cluster
-        // was restored or recreated.
+        // If the start revision is in the future, tell the client immediately, so that it can notice that the
+        // cluster was restored or recreated.
         if request.filter.format == .lines, case .from(let revision) = request.start,
             revision > keyspace.revision.next
         {
@@ -46,7 +46,7 @@ extension HTTPAPI {
         return query.lastSeenRevision.flatMap { Self.otherHistory(than: $0, keyspace.revision, context) }
     }
 
-    /// Renders the last item of a stream whose next changes were compacted.
+    /// Renders the error that ends a watch stream because the changes that it needs next were compacted.
     public func compactedLine(
         _ compact: Revision, _ current: Revision, _ format: WatchFormat, context: ResponseContext
     ) -> [UInt8] {

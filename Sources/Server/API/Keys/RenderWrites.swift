@@ -42,7 +42,8 @@ extension HTTPAPI {
             guard let rendered = render(coordinated: outcome, plan: plan, context: context) else { break }
             return rendered
         case .rejected(.compacted(let compact, _)):
-            // The store already retains no more revisions than the client asked to keep, so report success.
+            // The client asked to keep the newest N revisions, and the older ones are already compacted, so
+            // report success.
             if case .compactKeeping = plan.change, case .compact = plan.responseKind {
                 return render(compactedTo: compact, plan: plan, context: context)
             }
@@ -71,7 +72,8 @@ extension HTTPAPI {
     ) -> HTTP.Response {
         var (plan, context) = (plan, context)
         context.requestID = request
-        // The original request's timestamps are not known here.
+        // This is a replayed response. If the write sent a message, its original logical timestamps were not
+        // stored, so leave them empty.
         plan.setSendContext(Stamp(), context: [])
         var response = render(write: plan, outcome: original, context: context)
         response.addField("Idempotent-Replayed", "true" as StaticString)
@@ -146,8 +148,8 @@ extension HTTPAPI {
         return response
     }
 
-    /// Fast path for a key that needs no escaping, as almost all do. Produces the same bytes as `JSONWriter`
-    /// in a third of the time.
+    /// Renders a put's JSON response directly if the key needs no escaping; otherwise returns nil. This fast
+    /// path produces the same bytes as `JSONWriter` in a third of the time.
     private static func plainBody(_ put: PutOutcome, key: [UInt8]) -> [UInt8]? {
         guard put.previous == nil, put.lease == nil, isPlain(key) else { return nil }
         var body: [UInt8] = []
@@ -250,7 +252,8 @@ extension WritePlan {
     /// A revision that no key can have. It stands in for an entity tag that cannot match.
     static let noRevision = Revision(.max)
 
-    /// A clause that describes the failed condition, to append to the key's actual state.
+    /// The part of a 412 error message that says what the precondition expected. It is appended to a
+    /// description of the key's actual state.
     var conditionText: String {
         guard let condition, case .operation(let operation) = change else { return "" }
         let expected: Precondition?

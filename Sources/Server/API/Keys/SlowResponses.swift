@@ -1,4 +1,4 @@
-// Detection of responses that are too slow to render on the event loop and must be offloaded.
+// Detects responses that are too slow to render on the event loop and must be rendered on another thread.
 
 import Primitives
 import Store

@@ -11,7 +11,7 @@ extension HTTPAPI {
         body.first { ![9, 10, 13, 32].contains($0) } == UInt8(ascii: "[")
     }
 
-    /// Plans `POST /messages` with a list. Nothing is sent unless every message is valid.
+    /// Parses `POST /messages` with a list of messages. Nothing is sent unless every message is valid.
     func planMessages(_ request: RequestContext) throws(Problem) -> Plan {
         try rejectRoutingParameters(request, unless: "a single logged message")
         guard request.parameters[.wait] == nil else {
@@ -37,7 +37,7 @@ extension HTTPAPI {
         return .messages(messages, request.traits)
     }
 
-    /// Parses one message of a list. Errors include its index.
+    /// Parses one message of a list. Error messages include the message's index in the list.
     private func parseListElement(_ reader: inout JSONReader, _ index: Int, _ request: RequestContext) throws
         -> MessagePlan
     {

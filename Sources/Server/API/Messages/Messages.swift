@@ -1,4 +1,5 @@
-// Messages between participants: delivery guarantees, send requests and delivery status.
+// Messages between participants (named client processes) and nodes: delivery guarantees, send requests and
+// delivery status.
 
 public import Clocks
 public import Primitives
@@ -19,13 +20,16 @@ public enum MessageDelivery: String, Sendable, CaseIterable {
 
 /// A message's ordering guarantee.
 public enum MessageOrdering: String, Sendable, CaseIterable {
-    /// No ordering.
+    /// No ordering guarantee.
     case none
-    /// After all earlier messages from this node to the same recipient with the same delivery guarantee.
+    /// Delivered after all earlier messages from this node to the same recipient with the same delivery
+    /// guarantee.
     case fifo
-    /// After all messages that its sender had sent or consumed. Only for logged messages.
+    /// Delivered after all messages that the sender had previously sent or consumed. Only for messages stored
+    /// in the Raft log (`delivery=logged`).
     case causal
-    /// In log order for all recipients, which is also causal. Only for logged messages.
+    /// Delivered in Raft log order to all recipients, which is also causal order. Only for messages with
+    /// `delivery=logged`.
     case total
 }
 
@@ -42,18 +46,18 @@ public struct MessageRecord: Sendable, Equatable {
         /// The TTL expired. The message may still have arrived. With `delivery=logged`, this state means that
         /// the message was not consumed.
         case expired
-        /// The recipient's process ended before it replied, or its inbox was removed before the message was
-        /// consumed. The message may have been read.
+        /// The recipient's process ended before it confirmed the message, or the inbox was removed before the
+        /// message was consumed. The recipient may still have read the message.
         case lost
         /// The recipient's backlog is full, so the message was not sent or not added to the inbox.
         case refused
         /// No node or participant has the recipient's name.
         case unknown
 
-        /// Whether the state is terminal, apart from a late acknowledgement.
+        /// Whether the delivery state can no longer change, unless an acknowledgement arrives late.
         public var isFinal: Bool { self != .sent && self != .delivered }
 
-        /// Whether this state may follow `state`.
+        /// Whether a message's delivery state may change from `state` to this one.
         public func follows(_ state: State) -> Bool {
             switch (state, self) {
             case (.sent, .delivered), (.sent, .acked), (.sent, .expired), (.sent, .lost),
@@ -74,7 +78,8 @@ public struct MessageRecord: Sendable, Equatable {
         public var node: NodeID?
         /// The current delivery state.
         public var state: State
-        /// The number of transmissions over a link (the maximum over the message's fragments), or 0.
+        /// How many times the message was transmitted to the recipient's node, or 0. For a fragmented
+        /// message, the highest count of any fragment.
         public var attempts = 0
         /// The state changes so far, with the time at which the sender learned of each.
         public var path: [Step] = []
@@ -178,7 +183,8 @@ public struct MessagePlan: Sendable, Equatable {
     public let traits: RequestTraits
     /// The logical timestamps of the send event, set when the message is sent.
     public internal(set) var stamp = Stamp()
-    /// Whether this is a retry of a message with the same idempotency key, so that nothing was sent.
+    /// Whether this request repeats an earlier one with the same idempotency key. If so, the message is not
+    /// sent again.
     public var isReplay = false
 
     /// The explicitly named recipients.
@@ -195,8 +201,8 @@ extension WritePlan {
         return message
     }
 
-    /// Sets the send timestamps of a message that is stored in the Raft log, and the context that this node
-    /// passes to the nodes that host the recipients' inboxes.
+    /// For a message that is stored in the Raft log, sets its logical send timestamps and the metadata
+    /// (`context`) for the nodes that host the recipients' inboxes.
     public mutating func setSendContext(_ stamp: Stamp, context: [UInt8]) {
         guard case .message(var message, let names) = responseKind,
             case .operation(let operation) = change, var send = operation.action as? SendLoggedMessage

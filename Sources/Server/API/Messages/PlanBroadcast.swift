@@ -21,7 +21,7 @@ public enum BroadcastAbstraction: String, Sendable, CaseIterable {
     case atomic
 }
 
-/// A broadcast that needs no total order and so bypasses the log.
+/// A request for a broadcast that needs no total order, and so does not go through the Raft log.
 public struct BroadcastPlan: Sendable {
     /// The guarantee, which is never ``BroadcastAbstraction/atomic``.
     public let abstraction: BroadcastAbstraction
@@ -89,7 +89,7 @@ extension HTTPAPI {
         return response
     }
 
-    /// `POST /broadcast`.
+    /// Parses `POST /broadcast`.
     func planBroadcast(_ request: RequestContext) throws(Problem) -> Plan {
         let names = BroadcastAbstraction.allCases.map(\.rawValue).joined(separator: ", ")
         let abstraction = try request.parameters.choice(
@@ -103,7 +103,8 @@ extension HTTPAPI {
         let body = request.http.body
         try check(body, channel: channel, from: sender)
         guard abstraction == .atomic else {
-            // Routing parameters only apply to requests that go through the log.
+            // Only an atomic broadcast goes through the Raft log, so reject the parameters that control
+            // forwarding to the leader.
             try rejectRoutingParameters(request, unless: "abstraction=atomic")
             return .broadcast(
                 BroadcastPlan(

@@ -58,7 +58,7 @@ public struct EventView: Sendable {
     /// The name of the node that published the event.
     public var origin: String
 
-    /// Pairs an event with its stamp and the name of the node that published it.
+    /// Pairs an event with its logical timestamps and the name of the node that published it.
     public init(event: Event, stamp: Stamp, origin: String) {
         self.event = event
         self.stamp = stamp
@@ -197,7 +197,8 @@ extension HTTPAPI {
         return json(revision: context.revision, traits: plan.traits, context: context) { json in
             json.beginObject()
             write(view, to: &json)
-            // Only the node that published the event gets receipts from the other nodes.
+            // Only the node that published the event gets delivery receipts from the others. Any other node
+            // can only report that it has the event itself.
             json.field("coverage", isOrigin ? "receipts" : "own")
             json.name("reached")
             json.beginArray()
@@ -246,8 +247,8 @@ extension HTTPAPI {
         return format == .events ? Array("id: \(view.event.id)\n".utf8) + line : line
     }
 
-    /// Renders the stream item that warns of missed items: some were dropped before they were sent, or the
-    /// resume position is unknown here.
+    /// Renders the stream item that warns the client that it missed items. Either items were dropped before
+    /// they were sent, or this node does not know the client's resume position.
     public func missedLine(_ format: WatchFormat) -> [UInt8] {
         watchLine("missed", format) { $0.field("missed", true) }
     }

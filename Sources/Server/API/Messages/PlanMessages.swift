@@ -9,7 +9,7 @@ import Store
 private enum MessageWait: String, CaseIterable { case ack }
 
 extension HTTPAPI {
-    /// `POST /messages/{name}`.
+    /// Parses `POST /messages/{name}`, which sends a message to one recipient.
     func planMessageTo(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try request.name("recipient name")
         var fields = MessageFields()
@@ -18,7 +18,7 @@ extension HTTPAPI {
         return try plan(try message(fields, request), request)
     }
 
-    /// `POST /messages`.
+    /// Parses `POST /messages`, whose JSON body describes the message and its recipients.
     func planMessage(_ request: RequestContext) throws(Problem) -> Plan {
         try expectJSON(request.http)
         if Self.isList(request.http.body) { return try planMessages(request) }
@@ -27,8 +27,8 @@ extension HTTPAPI {
         return try plan(try message(fields, request), request)
     }
 
-    /// Returns a write for a message with `delivery=logged`. Any other message is sent directly over the peer
-    /// links.
+    /// Returns the work for sending a message: a Raft write for `delivery=logged`, and otherwise a direct
+    /// send to the recipients' nodes.
     private func plan(_ message: MessagePlan, _ request: RequestContext) throws(Problem) -> Plan {
         guard message.delivery == .logged else {
             try rejectRoutingParameters(request, unless: "delivery=logged", allowsIdempotencyKey: true)
@@ -56,7 +56,8 @@ extension HTTPAPI {
                 idempotencyKey: message.idempotencyKey))
     }
 
-    /// Rejects parameters and headers that only apply to requests that go through the log.
+    /// Rejects parameters and headers, such as `redirect`, that only apply to requests that go through the
+    /// Raft log.
     func rejectRoutingParameters(
         _ request: RequestContext, unless choice: String, allowsIdempotencyKey: Bool = false
     ) throws(Problem) {
@@ -89,7 +90,7 @@ extension HTTPAPI {
         if fields.key == nil { fields.key = try parameters.text(.key) }
         try check(body, channel: fields.channel, from: fields.from)
         let ordering = fields.ordering ?? .none
-        // Only the log provides causal and total order, so they imply logged delivery.
+        // Only the Raft log provides causal and total order, so these orderings default to `delivery=logged`.
         let needsLogOrder = ordering == .causal || ordering == .total
         let delivery = fields.delivery ?? (needsLogOrder ? .logged : .reliable)
         guard ordering == .none || delivery == .logged || (ordering, delivery) == (.fifo, .reliable) else {
@@ -141,7 +142,7 @@ extension HTTPAPI {
             .with("parameter", .text(name))
     }
 
-    /// `GET /messages/{name}`.
+    /// Parses the message ID in the path of `GET /messages/{name}`.
     func messageID(_ request: RequestContext) throws(Problem) -> RequestID {
         let text = try request.name("message id")
         guard let id = RequestID(text) else { throw Self.messageNotFound(text) }
@@ -218,7 +219,8 @@ struct MessageFields {
         } catch { throw Problem(reading: error) }
     }
 
-    /// Parses one object and leaves the reader after it. Throws JSON errors and problems.
+    /// Parses one JSON message object and leaves the reader positioned after it. Throws `JSONError` or
+    /// `Problem`.
     mutating func read(_ reader: inout JSONReader) throws {
         try reader.beginObject()
         while let name = try reader.nextName() {

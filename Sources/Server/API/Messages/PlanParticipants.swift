@@ -36,7 +36,7 @@ public struct ParticipantState: Sendable, Equatable {
 public enum PastStateError: Error, Sendable, Equatable {
     /// The time is too far in the future.
     case ahead(ClockError)
-    /// This node only has the states published since this time.
+    /// The requested time is too old: this node retains only the states published since `since`.
     case evicted(since: HybridTime)
 }
 
@@ -51,7 +51,7 @@ public enum ParticipantLocation: Sendable, Equatable {
 }
 
 extension HTTPAPI {
-    /// The maximum size of a state, in bytes.
+    /// The maximum size of a participant's published state, in bytes.
     static let maxStateBytes = 64 << 10
 
     /// Parses `PUT /participants/{participant}`. If the participant is new or is moving, the node that
@@ -69,13 +69,13 @@ extension HTTPAPI {
         return .write(try applyingHoldParameter(try participant(action, name, request), request))
     }
 
-    /// `DELETE /participants/{participant}`.
+    /// Parses `DELETE /participants/{participant}`.
     func planRemoveParticipant(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try participantName(request)
         return .write(try participant(RemoveParticipant(name: name), name, request))
     }
 
-    /// `GET /participants` and `GET /participants/{participant}`.
+    /// Parses `GET /participants` and `GET /participants/{participant}`.
     func planParticipants(_ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         let query = ParticipantQuery(
@@ -88,7 +88,7 @@ extension HTTPAPI {
                 traits: request.traits))
     }
 
-    /// `GET` and `PUT /participants/{participant}/state`.
+    /// Parses `GET` and `PUT /participants/{participant}/state`.
     func stateView(_ route: RouteID, _ request: RequestContext) throws(Problem) -> LocalPlan.View {
         let name = try participantName(request)
         guard route == .writeParticipantState else {
@@ -105,7 +105,8 @@ extension HTTPAPI {
         return .publishState(name, body)
     }
 
-    /// Parses `at` as a hybrid time. A plain timestamp means the last hybrid time in its millisecond.
+    /// Parses the `at` parameter as a hybrid logical clock time. A plain timestamp means the end of its
+    /// millisecond.
     private func hybridTime(_ parameters: Parameters) throws(Problem) -> HybridTime? {
         guard let text = parameters[.at] else { return nil }
         if let time = HybridTime(text) ?? parseTimestamp(text).map({ HybridTime($0, .max) }) { return time }
@@ -152,7 +153,7 @@ extension HTTPAPI {
 
     // MARK: Responses
 
-    /// Converts a rejected participant operation to a problem.
+    /// Converts a rejected participant operation to an HTTP error (`Problem`).
     static func problem(_ rejection: ParticipantRejection) -> Problem {
         switch rejection {
         case .notFound(let name): participantNotFound(name)

@@ -1,4 +1,5 @@
-// Participant steps, which atomically consume messages, publish a state and send messages.
+// Participant steps. In one step, a participant (a named client process) atomically consumes messages,
+// publishes its state and sends messages.
 
 public import Clocks
 import HTTP
@@ -14,7 +15,7 @@ public struct ParticipantStep: Sendable, Equatable {
     public let consumedIDs: [RequestID]
     /// The participant's new state, as JSON; nil keeps the current state.
     public let state: [UInt8]?
-    /// The messages to send. Each is reliable and has one recipient.
+    /// The messages to send. Each uses reliable delivery and has one recipient.
     public let messages: [MessagePlan]
 }
 
@@ -35,7 +36,8 @@ public struct StepOutcome: Sendable, Equatable {
 public enum StepError: Error, Sendable, Equatable {
     /// The message is not in the inbox.
     case noMessage(RequestID)
-    /// The message is stored in the log, which cannot be changed atomically with in-memory state.
+    /// The message to consume is stored in the Raft log. A step changes only in-memory state, so it cannot
+    /// consume that message atomically.
     case logged(RequestID)
     /// No participant or node has this name.
     case noRecipient(String)
@@ -54,10 +56,10 @@ extension LocalPlan.View {
 }
 
 extension HTTPAPI {
-    /// The maximum number of messages that a step sends, and their maximum total size.
+    /// The maximum number of messages that one participant step sends, and their maximum total size in bytes.
     private static let maxStepMessages = 64, maxStepMessageBytes = 512 << 10
 
-    /// `POST /participants/{participant}/step`.
+    /// Parses `POST /participants/{participant}/step`.
     func stepView(_ request: RequestContext) throws(Problem) -> LocalPlan.View {
         let name = try participantName(request)
         try expectJSON(request.http)

@@ -42,7 +42,8 @@ extension HTTPAPI {
         Problem(.queueFull, "the inbox or send queue for '\(readable(name.utf8))' is full")
     }
 
-    /// Returns the record of a logged message after its command was applied; nil if it was rejected.
+    /// Returns the delivery status of a message that was stored in the Raft log; nil if its command was
+    /// rejected.
     public func record(
         of plan: WritePlan, id: RequestID, outcome: Store.Outcome, at time: WallTime
     ) -> (record: MessageRecord, deliveries: [LoggedDelivery])? {
@@ -69,7 +70,7 @@ extension HTTPAPI {
         return (record, deliveries)
     }
 
-    /// Renders the response to sending a logged message.
+    /// Renders the response to sending a message through the Raft log (`delivery=logged`).
     func render(
         sent outcome: Store.Outcome, plan: WritePlan, context: ResponseContext
     ) -> HTTP.Response? {
@@ -165,8 +166,8 @@ extension HTTPAPI {
         streamHead(stream.format, revision: context.revision, traits: traits, context: context)
     }
 
-    /// Renders a message as a stream item. It has no `id:` to resume from, because unacknowledged messages
-    /// are redelivered anyway.
+    /// Renders an inbox message as a stream item. The item has no event `id:` for resuming, because
+    /// unacknowledged messages are redelivered anyway.
     public func line(of item: NodeStatus.InboxItem, _ format: WatchFormat) -> [UInt8] {
         watchLine("message", format) { write(item, to: &$0) }
     }

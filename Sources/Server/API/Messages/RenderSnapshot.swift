@@ -26,7 +26,8 @@ public struct GlobalSnapshot: Sendable {
         public var to: String
         /// Whether the message had reached the inbox.
         public var isInInbox: Bool
-        /// The message. Its time is the arrival time, or else the snapshot time.
+        /// The message. Its `time` is when it arrived in the inbox or, if it had not arrived, the time of the
+        /// snapshot.
         public var item: NodeStatus.InboxItem
 
         package init(to: String, isInInbox: Bool, item: NodeStatus.InboxItem) {
@@ -55,7 +56,8 @@ public struct GlobalSnapshot: Sendable {
     public var processes: [Process] = [], messages: [Message] = []
     /// The processes that are missing from the snapshot.
     public var missing: [MissingProcess] = []
-    /// The channels between nodes whose recording did not finish, so that messages may be missing.
+    /// The node-to-node channels whose in-flight messages were not fully recorded. The snapshot may be
+    /// missing messages on these channels.
     public var openChannels: [(from: String, to: String)] = []
 
     /// Creates an empty snapshot.

@@ -6,7 +6,8 @@ public import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Renders one page of a list. If `last` is set, the next page starts after it.
+    /// Renders one page of a list. If `last` is set, the response includes a cursor for the page that starts
+    /// after that name.
     func page(
         _ last: String?, _ fingerprint: UInt64, _ link: PageLink, _ revision: Revision,
         _ traits: RequestTraits, _ context: ResponseContext, _ items: (inout JSONWriter) -> Void
@@ -68,14 +69,16 @@ extension HTTPAPI {
         .with("current_revision", .number(current.rawValue))
     }
 
-    /// Returns the message for a client that has seen a revision that this cluster never reached.
+    /// Returns the error message for a client that has seen a revision that this cluster never reached, as
+    /// after a restore from a backup.
     public static func otherHistory(than known: Revision, _ current: Revision) -> String {
         "revision \(known) is from another history: this cluster has only reached \(current). It was "
             + "restored or recreated; read the data again"
     }
 
-    /// Returns an error if the client has seen revision `known` but this cluster never reached it; otherwise
-    /// nil. Only a linearizable read can detect this, because this node may be behind.
+    /// Returns an error if the client has seen revision `known` but this cluster never reached it, as after a
+    /// restore; otherwise nil. Only linearizable reads are checked, because in a stale read this node may
+    /// just be behind.
     static func otherHistory(
         than known: Revision, _ current: Revision, _ context: ResponseContext
     ) -> Problem? {

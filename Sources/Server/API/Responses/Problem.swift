@@ -7,7 +7,7 @@ import Primitives
 
 /// A request error, with a description for people and structured fields for programs.
 public struct Problem: Error, Sendable {
-    /// The value of an extension member in the JSON document.
+    /// The value of an additional, error-specific JSON field (an RFC 9457 extension member).
     public enum Member: Sendable, Equatable {
         /// A string.
         case text(String)
@@ -35,9 +35,9 @@ public struct Problem: Error, Sendable {
 
     /// The error code.
     public var code: ProblemCode
-    /// A one-sentence description of this occurrence.
+    /// A one-sentence description of this specific error.
     public var detail: String
-    /// The extension members, in output order.
+    /// The additional, error-specific JSON fields (RFC 9457 extension members), in output order.
     public var members: [(name: String, value: Member)] = []
     /// The `Retry-After` value in seconds, at least 1.
     public var retryAfter: Int?
@@ -46,14 +46,15 @@ public struct Problem: Error, Sendable {
     /// Whether the connection must be closed after the response.
     public var closesConnection = false
 
-    /// Creates a problem. The detail defaults to the catalogue's cause.
+    /// Creates an error. `detail` defaults to the code's general cause from the error catalogue.
     public init(_ code: ProblemCode, _ detail: String? = nil) {
         self.code = code
         self.detail = detail ?? code.entry.cause
         if code.status == 503 || code.status == 504 || code.status == 429 { retryAfter = 1 }
     }
 
-    /// Converts an error from parsing a JSON body. Parsers throw only JSON errors and problems.
+    /// Converts an error from parsing a JSON body. `error` is expected to be a `JSONError` or already a
+    /// `Problem`.
     init(reading error: any Error) {
         switch error {
         case let problem as Problem: self = problem
@@ -69,8 +70,8 @@ public struct Problem: Error, Sendable {
             .with("errors", .errors([FieldError(field: field, message: message)]))
     }
 
-    /// Returns the error for a JSON member that is not in `names`. `path` locates the object and ends with a
-    /// dot.
+    /// Returns the error for a JSON field that is not in `names`. `path` is the enclosing object's path, with
+    /// a trailing dot.
     static func unknownMember(_ name: String, under path: String = "", among names: [String]) -> Problem {
         let shown = readable((path + name).utf8)
         let problem = Problem(
@@ -81,7 +82,7 @@ public struct Problem: Error, Sendable {
         return problem.with("nearest", .text(suggestion))
     }
 
-    /// Returns the problem with one more extension member.
+    /// Returns this error with one more JSON field.
     public consuming func with(_ name: String, _ value: Member) -> Problem {
         members.append((name, value))
         return self
@@ -97,8 +98,8 @@ extension HTTP.Response {
 }
 
 extension HTTPAPI {
-    /// Renders a problem that has no extension members of its own. Adds `leader_url` to `not_leader` and
-    /// `lag_ms` to `too_stale`.
+    /// Renders the error response for a code. Adds the field `leader_url` for `not_leader`, and `lag_ms` for
+    /// `too_stale`.
     public func problem(
         _ code: ProblemCode, detail: String? = nil, traits: RequestTraits = RequestTraits(),
         context: ResponseContext
@@ -106,7 +107,7 @@ extension HTTPAPI {
         problem(Problem(code, detail), traits: traits, context: context)
     }
 
-    /// Renders a problem.
+    /// Renders an error as an HTTP response.
     public func problem(
         _ problem: Problem, traits: RequestTraits = RequestTraits(), context: ResponseContext
     ) -> HTTP.Response {
@@ -125,8 +126,8 @@ extension HTTPAPI {
         return response
     }
 
-    /// Renders a problem that was found before the node's state was consulted. ``complete(_:context:)`` adds
-    /// the revision and request ID later.
+    /// Renders an error that was found while parsing the request, before the node's state is available.
+    /// ``complete(_:context:)`` adds the revision and request ID later.
     func earlyResponse(_ problem: Problem, traits: RequestTraits) -> HTTP.Response {
         var response = baseResponse(problem, traits: traits, context: nil)
         addCORSHeaders(to: &response, traits: traits)
@@ -156,8 +157,8 @@ extension HTTPAPI {
         if let seconds = problem.retryAfter { response.setField("Retry-After", max(1, seconds)) }
         if let allow = problem.allow { response.setField("Allow", allow) }
         if entry.code == .unauthenticated {
-            // Send one header per challenge, because browsers and Java's HttpClient read only the first
-            // challenge in a line.
+            // Send each authentication scheme in its own header, because browsers and Java's HttpClient read
+            // only the first scheme in a header line.
             response.addField("WWW-Authenticate", "Bearer realm=\"parley\"" as StaticString)
             if !traits.flags.contains(.isFromScript) {
                 response.addField("WWW-Authenticate", "Basic realm=\"parley\"" as StaticString)

@@ -1,5 +1,5 @@
-// The catalogue of all errors. It drives error responses, GET /problems and the OpenAPI document. A published
-// code never changes its meaning.
+// The catalogue of all error codes. Error responses, `GET /problems` and the OpenAPI document are based on
+// it. A published code never changes its meaning.
 
 /// A stable error code that clients can switch on.
 public enum ProblemCode: UInt8, Sendable, CaseIterable {
@@ -29,7 +29,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case encryptionNeeded
     /// The request requires a client certificate.
     case certificateNeeded
-    /// A request to a peer route has no node credentials.
+    /// A request to a node-to-node route lacks the credentials that prove it comes from a cluster node.
     case unprovenPeer
     /// There is no such key.
     case keyNotFound
@@ -99,7 +99,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case notHolder
     /// Leadership can't move to that member now.
     case transferRefused
-    /// The receipt is no longer valid.
+    /// The receipt (the handle of a received queue message) is no longer valid.
     case receiptExpired
     /// The operation needs an empty queue.
     case queueNotEmpty
@@ -111,11 +111,12 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case taskFinished
     /// The job is completed, failed or cancelled.
     case jobFinished
-    /// Another worker completed the part first.
+    /// Another worker completed this part of the job first.
     case partDone
-    /// Not all parties of a barrier will arrive.
+    /// The barrier broke before all parties arrived, for example because a party's lease ended.
     case barrierBroken
-    /// The barrier or group member is at a different generation.
+    /// The request names a generation (a barrier's round, or a group assignment's version) other than the
+    /// current one.
     case otherGeneration
     /// The party has not arrived at the barrier.
     case notArrived
@@ -125,7 +126,7 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case roleInUse
     /// The change would lock out all administrators.
     case lastAdministrator
-    /// There are no users yet.
+    /// No administrator has been created yet.
     case noAdministrator
     /// A node still runs a release that does not support the request.
     case upgradeUnfinished
@@ -189,9 +190,9 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case tooStale
     /// The node is stopping.
     case shuttingDown
-    /// The node's data can't be trusted.
+    /// The node has stopped serving requests, because its data cannot be trusted.
     case outOfService
-    /// A bounded queue of the node is full.
+    /// One of the node's internal queues is full.
     case overloaded
     /// The disk has too little free space.
     case storageFull

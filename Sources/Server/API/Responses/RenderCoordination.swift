@@ -3,7 +3,7 @@
 import Store
 
 extension HTTPAPI {
-    /// Converts a rejected coordination command to a problem.
+    /// Converts a rejected coordination command to an HTTP error (`Problem`).
     static func problem(_ rejection: CoordinationRejection) -> Problem {
         switch rejection {
         case .leaseNotFound(let id):

@@ -13,7 +13,7 @@ public struct ResponseContext: Sendable {
         package var name: String
         /// The leader's client URL, without a trailing slash.
         public var url: String
-        /// Creates a leader hint.
+        /// Creates a value with the leader's name and URL.
         public init(name: String, url: String) {
             self.name = name
             self.url = url
@@ -61,14 +61,15 @@ public struct ResponseContext: Sendable {
     public var servedBy: String?
     /// The timing breakdown, if requested.
     public var explanation: Explanation?
-    /// Returns the remaining time of a store timer by this node's clock, in milliseconds.
+    /// A function that returns the milliseconds left on a replicated timer, such as a lease's, given the
+    /// timer's number. It uses this node's clock.
     public var timeLeft: (@Sendable (UInt64) -> Int64?)?
 
-    /// Whether the response is rendered off the event loop, and so may be slow.
+    /// Whether the response is being rendered off the event loop, where slow work is allowed.
     public var isOffloaded = false
 
-    /// This node's wall-clock time, for rejecting future timestamps. If nil, only the time recorded in the
-    /// replicated store is used.
+    /// This node's wall-clock time, used to reject reads at a future time. If nil, only the latest timestamp
+    /// in the replicated state is used.
     public var time: WallTime?
 
     /// Creates a context with the fields that every response needs.
@@ -90,7 +91,8 @@ extension HTTPAPI {
         }
     }
 
-    /// Adds the standard headers. This is a hot path; short strings need no allocation.
+    /// Adds the `Parley-*` headers that every response has. This is a hot path, so it uses short strings,
+    /// which need no heap allocation.
     func addStandardHeaders(
         to response: inout HTTP.Response, revision: Revision, traits: RequestTraits, context: ResponseContext
     ) {
@@ -128,8 +130,8 @@ extension HTTPAPI {
         response.setField("Access-Control-Expose-Headers", HTTPAPI.exposedHeaders)
     }
 
-    /// The response headers exposed to allowed origins. They are listed explicitly because wildcards and
-    /// prefixes do not apply here (Fetch standard, CORS protocol).
+    /// The response headers that scripts on allowed origins may read. Each is listed by name, because CORS
+    /// has no prefix patterns such as `Parley-*` (Fetch standard).
     static let exposedHeaders =
         "ETag, Retry-After, Link, Location, Parley-Node, Parley-Revision, Parley-Request-Id, "
         + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, "

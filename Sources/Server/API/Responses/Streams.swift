@@ -6,7 +6,8 @@ import Primitives
 package import WatchProtocol
 
 extension HTTPAPI {
-    /// Returns the item count and the time after which a stream ends; nil means no limit.
+    /// Parses the `max` and `wait` parameters: the item count and the time after which a stream ends. Nil
+    /// means no limit.
     func streamEnd(_ parameters: Parameters) throws(Problem) -> (most: Int?, wait: Instant.TimeAmount?) {
         let maximum = settings.limits.maximumStream
         return (

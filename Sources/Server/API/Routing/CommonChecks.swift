@@ -26,8 +26,8 @@ extension HTTPAPI {
         return key
     }
 
-    /// Rejects content types that cannot be UTF-8 JSON. A missing type and curl's default are accepted,
-    /// because cross-site requests are blocked by the origin check rather than by the type.
+    /// Rejects content types that cannot be UTF-8 JSON. A missing type and curl's default form type are
+    /// accepted. That is safe because the origin check, not the content type, blocks cross-site requests.
     func expectJSON(_ request: HTTP.Request) throws(Problem) {
         guard let field = request.field("content-type") else { return }
         // Fast path for the most common value.

@@ -1,5 +1,6 @@
-// Opaque page tokens (AIP-158). A token contains the revision at which all pages are read, the position to
-// resume from, and a fingerprint of the query, so that it cannot be used with a different one.
+// Opaque page tokens (Google's AIP-158). A token contains the revision at which all pages are read, the
+// position to resume from, and a hash of the query. The hash keeps the token from being used with a different
+// query.
 
 import HTTP
 import Primitives
@@ -10,16 +11,16 @@ struct CursorPosition: Sendable, Equatable {
     enum Anchor: Sendable, Equatable {
         /// After this key, in key order.
         case key([UInt8])
-        /// After this many entries, in any other order.
+        /// After this many entries, for a listing that is not sorted by key.
         case offset(Int)
-        /// After this revision of a key's history.
+        /// After this revision, in a listing of one key's versions.
         case history(Revision)
         /// After this key, in a diff that starts at the given revision.
         case difference(from: Revision, after: [UInt8])
     }
 
-    /// The revision at which the first page was read; 0 for a listing of a key's versions with no upper
-    /// bound, since new versions are only appended.
+    /// The revision at which all pages are read. It is 0 for an unbounded listing of one key's versions,
+    /// which needs no fixed revision because new versions are only appended.
     let revision: Revision
     let anchor: Anchor
 
@@ -36,7 +37,8 @@ struct CursorPosition: Sendable, Equatable {
 extension CursorPosition {
     private static let version: UInt8 = 1
 
-    /// Parses a token; returns nil if it is invalid or was issued for a different fingerprint.
+    /// Parses a page token. Returns nil if the token is invalid or was issued for a query with a different
+    /// hash (`fingerprint`).
     init?(_ token: [UInt8], of fingerprint: UInt64) {
         var text: [UInt8] = token.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 }
         text = text.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
@@ -94,7 +96,8 @@ extension CursorPosition {
 }
 
 extension RangeQuery {
-    /// A hash that is the same for all pages of one listing.
+    /// A hash of the listing's query. Page tokens include it, so that a token cannot be used with a different
+    /// query.
     var fingerprint: UInt64 {
         var writer = ByteWriter()
         writer.sized(range.start)
@@ -114,7 +117,7 @@ struct PageLink: Sendable {
     private let path: [UInt8]
     private let query: [UInt8]
 
-    /// The parameters that the cursor replaces.
+    /// The query parameters that are left out of the next page's link, because the new cursor replaces them.
     private static let replaced = ["cursor=", "rev=", "at=", "from=", "to="]
 
     init(_ request: HTTP.Request) {
@@ -129,7 +132,7 @@ struct PageLink: Sendable {
         }
         var target = path + [UInt8(ascii: "?")]
         for part in retained { target += part + [UInt8(ascii: "&")] }
-        // Angle brackets in the path or query would end the link early.
+        // Percent-encode angle brackets, because they delimit the URL in a `Link` header.
         let link = String(decoding: target, as: UTF8.self).replacing("<", with: "%3C").replacing(
             ">", with: "%3E")
         return "<\(link)cursor=\(cursor)>; rel=\"next\""

@@ -10,7 +10,8 @@ extension RouteEntry {
     /// Parses a request for this route into a ``Plan``, the work that the node must do.
     typealias Planner = @Sendable (HTTPAPI, RequestContext) throws(Problem) -> Plan
 
-    /// The source of an action's fields, apart from those in the path.
+    /// Where the request supplies an action's fields, other than those in the path: in query parameters or in
+    /// a JSON body.
     enum Source { case parameters, json }
 
     /// An action together with its output.
@@ -32,8 +33,8 @@ extension RouteEntry {
             .json(200, members)
         }
 
-        /// Renders the output's fields and any extra ones. The status is 201 if a resource was created, and
-        /// 204 if the output is empty.
+        /// Renders an action's output as a JSON object, with any extra fields. The status is 201 if a
+        /// resource was created, and 204 if the output is empty.
         static func fields(
             _ output: some ActionResult & FieldCodable,
             _ extraFields: @escaping (inout JSONWriter) -> Void = { _ in }
@@ -125,8 +126,8 @@ extension RouteEntry {
             form.retry = RetryPlan(row: row, wait: wait, emptyOutcome: .done(nothing))
         }
         var plan = try api.write(.operation(.act(action)), .act(form), request)
-        // Ignore `Prefer: return=minimal`. The items that this request receives go to no other client, so the
-        // response body must include them.
+        // Ignore `Prefer: return=minimal` for actions that receive items, such as queue messages. No other
+        // client gets those items, so an empty response would lose them.
         if A.emptyOutput != nil { plan.traits.flags.remove(.minimal) }
         return allowsHold ? try api.applyingHoldParameter(plan, request) : plan
     }
@@ -176,7 +177,7 @@ extension RouteEntry {
     }
 }
 
-/// A read that carries its own rendering closure.
+/// A read request that includes the closure that renders its response.
 public struct ReadQuery: Sendable {
     /// The store row whose change ends the long poll; if nil, a change to any key may end it.
     var awaitedRow: RowKey?
@@ -191,7 +192,8 @@ public struct ReadQuery: Sendable {
         ReadQuery { api, keyspace, traits, context, _ in .response(render(api, keyspace, traits, context)) }
     }
 
-    /// Creates a query from a keyspace lookup. The lookup may return `.wait` if its second argument is true.
+    /// Creates a query from a closure that reads the keyspace. The closure's second argument says whether it
+    /// may return `.wait` to continue a long poll.
     static func lookup(
         _ body: @escaping @Sendable (Keyspace, Bool) -> LookupResult
     ) -> ReadQuery {
@@ -225,11 +227,13 @@ enum LookupResult {
 
 /// Renders the outcome of an action.
 struct ActionRenderer: Sendable {
-    /// Returns nil if the result belongs to a different action.
+    /// Renders an action's result as a response. Returns nil if the result has the type of a different
+    /// action.
     let render: @Sendable (HTTPAPI, any ActionResult, WritePlan, ResponseContext) -> HTTP.Response?
     /// If set, the action is retried while its result is empty.
     var retry: RetryPlan?
-    /// The `wait` parameter of a membership change.
+    /// For a membership change, how long the response may wait for the new Raft configuration to be
+    /// committed.
     var membershipWait: Instant.TimeAmount?
 
     init(

@@ -7,7 +7,7 @@ public import Primitives
 public enum EntityTags: Sendable, Equatable {
     /// `*`, which matches any existing key.
     case any
-    /// A list of revisions. Tags that no key can have are dropped.
+    /// The revisions that the listed entity tags name. Tags that are not valid revisions are dropped.
     case revisions([Revision])
 
     /// Whether a key at `revision` matches. Nil means that the key is absent.
@@ -34,8 +34,8 @@ public enum EntityTags: Sendable, Equatable {
                         .badRequest,
                         "\(name) must be * or quoted revisions such as \"42\", not \(readable(value))")
                 }
-                // Compressing proxies make tags weak. `If-None-Match` uses weak comparison, but `If-Match`
-                // must not (RFC 9110, section 13.1).
+                // A proxy that compresses a response marks its ETag as weak (`W/`). Accept weak tags for
+                // `If-None-Match`, but not for `If-Match` (RFC 9110, section 13.1).
                 if let revision = tag.revision, !tag.isWeak || comparesWeakly { revisions.append(revision) }
             } while !rest.isEmpty
         }

@@ -2,8 +2,8 @@
 
 /// A decimal number: its digits times a power of ten.
 struct ExactNumber: Equatable, Comparable {
-    /// Digits may represent powers of ten from -400 to 399. That covers every double in its shortest form,
-    /// with 50 digits to spare.
+    /// A number's digits must lie between the powers of ten -400 and 399. That covers every `Double` in its
+    /// shortest decimal form, with 50 digits to spare.
     static let exponentLimit = 400
 
     let isNegative: Bool
@@ -88,7 +88,8 @@ struct ExactSum {
         return text
     }
 
-    /// Returns the digits of the sum multiplied by `sign` (1 or -1); nil if that is negative.
+    /// Propagates the carries, and returns the decimal digits of the sum multiplied by `sign` (1 or -1).
+    /// Returns nil if that product is negative.
     private func carried(_ sign: Int) -> [Int]? {
         var (digits, carry) = (columns, 0)
         for column in digits.indices {

@@ -23,7 +23,8 @@ public struct HTTPAPI: Sendable {
         /// The allowed `Host` names, without ports; empty allows any. IP addresses, `localhost` and the
         /// advertised host are always allowed.
         public var allowedHosts: [String] = []
-        /// The names of the nodes, which participants may not use.
+        /// The names of the cluster's nodes. A participant (a named client process) may not register under
+        /// one of these names.
         public var memberNames: [String] = []
         /// The algorithms that the node runs, for `GET /spec`.
         public var algorithms: [AlgorithmSpecification] = []
@@ -59,13 +60,15 @@ public struct HTTPAPI: Sendable {
         public var maximumStream = Instant.TimeAmount.seconds(86_400)
         /// The maximum lock delay, during which a lock is unavailable after its holder's lease expires.
         public var maximumLockDelay = Instant.TimeAmount.seconds(60)
-        /// The maximum wait for a lock, leadership or permits.
+        /// The maximum time that a request may wait to acquire a lock, win an election or get semaphore
+        /// permits.
         public var maximumClaimWait = Instant.TimeAmount.seconds(86_400)
         /// The default page size.
         public var pageCount = 100
         /// The maximum page size.
         public var maximumPageCount = 10_000
-        /// A page ends early when its keys and values reach this size, because it is built in memory.
+        /// A page ends early when its keys and values reach this many bytes. This bounds the memory used to
+        /// build the page.
         public var pageBytes = Int.max
         /// The maximum number of keys in a listing that is sorted by anything but the key.
         public var sortedCount = 100_000
@@ -83,7 +86,8 @@ public struct HTTPAPI: Sendable {
         public init() {}
     }
 
-    /// The API's immutable state. It is boxed because the API value is copied several times per request.
+    /// The API's immutable state. It is a class so that `HTTPAPI`, which is copied several times per request,
+    /// is cheap to copy.
     private final class Storage: Sendable {
         let settings: Settings
         let hosts: HostRules
@@ -121,7 +125,8 @@ public struct HTTPAPI: Sendable {
 
     /// Like ``plan(for:)``, but also returns the matched route for metrics, or nil if none matched.
     ///
-    /// With `defersBody`, a request whose body would have to be parsed gets ``Plan/deferred(_:)``.
+    /// If `defersBody` is set, the request body is not parsed, and a request that needs it returns
+    /// ``Plan/deferred(_:)``.
     public func planAndRoute(
         for request: HTTP.Request, defersBody: Bool = false
     ) -> (plan: Plan, route: RouteIndex?) {
@@ -129,8 +134,8 @@ public struct HTTPAPI: Sendable {
         var route: RouteIndex?
         do {
             let plan = try plan(for: request, defersBody: defersBody, traits: &traits, route: &route)
-            // A safe method such as GET can still have side effects, so check its origin now. Requests with
-            // unsafe methods were checked before their bodies were parsed.
+            // Some requests with a safe method such as GET have side effects, so reject those too if they are
+            // cross-site. Other methods were checked before the body was parsed.
             if request.method.isSafe, plan.hasSideEffects { try hosts.rejectCrossSite(request) }
             return (plan, route)
         } catch {
@@ -197,14 +202,15 @@ public struct HTTPAPI: Sendable {
         }
     }
 
-    /// Returns the first path capture of a routed request, if any.
+    /// Returns the value of the first placeholder in the route's path pattern, such as `{queue}`; nil if
+    /// there is none.
     func capture(of request: HTTP.Request, on entry: RouteEntry) -> [UInt8]? {
         guard entry.hasCapture else { return nil }
         if keyRoute(of: request) != nil { return PercentEncoding.decode(request.path[4...]) }
         return captures(of: request.path, on: entry)?.first
     }
 
-    /// Returns the path's captures for `entry`; nil if the path does not match.
+    /// Returns the values of the placeholders in the route's path pattern; nil if the path does not match.
     func captures(of path: [UInt8], on entry: RouteEntry) -> Captures? {
         guard case .found(_, let captures) = storage.router.match(entry.method, path) else { return nil }
         return captures
@@ -296,17 +302,20 @@ public struct HTTPAPI: Sendable {
 /// A validated request, with its path captures and parsed parameters.
 struct RequestContext {
     let http: HTTP.Request
-    /// The first path capture; empty if the route has none.
+    /// The value of the first placeholder in the route's path pattern, such as `{queue}`; empty if the route
+    /// has none.
     let capture: [UInt8]
-    /// The second path capture, if any.
+    /// The value of the second placeholder in the route's path pattern, if any.
     let second: [UInt8]?
     let parameters: Parameters
     let traits: RequestTraits
 
-    /// Returns the first capture as a name, which must be UTF-8 without control characters.
+    /// Returns the first path placeholder's value as a name, which must be UTF-8 without control characters.
+    /// `what` describes it in the error message.
     func name(_ what: String) throws(Problem) -> String { try name(what, capture) }
 
-    /// Returns the second capture as a name.
+    /// Returns the second path placeholder's value as a validated name. `what` describes it in the error
+    /// message.
     func secondName(_ what: String) throws(Problem) -> String { try name(what, second ?? []) }
 
     private func name(_ what: String, _ bytes: [UInt8]) throws(Problem) -> String {

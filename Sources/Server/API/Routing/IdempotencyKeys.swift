@@ -5,9 +5,9 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Returns the request's idempotency key (draft-ietf-httpapi-idempotency-key-header-07) with a
-    /// fingerprint of its method, path, query, fences and body; nil if it has no key. `timeout` is not part
-    /// of the fingerprint, so a retry may change it.
+    /// Returns the request's idempotency key (draft-ietf-httpapi-idempotency-key-header-07) with a hash of
+    /// its method, path, query, fencing tokens and body; nil if it has no key. The hash excludes `timeout`,
+    /// so a retry may change that parameter.
     func fingerprintedIdempotencyKey(_ request: RequestContext) throws(Problem) -> IdempotencyKey? {
         guard let key = try idempotencyKeyHeader(request) else { return nil }
         var hash = fnv1a(request.http.method.name.description.utf8)
@@ -36,8 +36,8 @@ extension HTTPAPI {
         return String(decoding: key, as: UTF8.self)
     }
 
-    /// Rejects an idempotency key on a request with `hold`, because its streaming response cannot be
-    /// replayed.
+    /// Rejects an idempotency key on a request that keeps a lease alive (`hold`), because its streaming
+    /// response cannot be replayed.
     func rejectIdempotencyKey(_ request: RequestContext) throws(Problem) {
         guard request.http.field("idempotency-key") != nil else { return }
         throw Problem(.badRequest, "a request that holds a lease open does not support Idempotency-Key")

@@ -22,7 +22,7 @@ struct Listing {
         truncate(to: limits.pageBytes, query)
     }
 
-    /// Moves the rows that exceed `bytes` to the next page.
+    /// Cuts the page down to `bytes` bytes. The remaining rows go on the next page.
     private mutating func truncate(to bytes: Int, _ query: RangeQuery) {
         let fitting = rows.prefix(bytes: bytes) { $0.responseBytes(withValue: query.content == .items) }
         guard fitting.count < rows.count, let last = fitting.last?.key else { return }
@@ -79,7 +79,8 @@ struct Listing {
         if more, let last = rows.last { next = .key(last.key) }
     }
 
-    /// Sorting by anything but the key needs the whole range in memory, so the range's size is limited.
+    /// Builds a page that is sorted by something other than the key. That needs the whole range in memory, so
+    /// the range may have at most `maximum` keys.
     private mutating func sort(
         _ query: RangeQuery, limit: Int, maximum: Int, keyspace: borrowing Keyspace
     ) throws(Problem) {
@@ -140,7 +141,7 @@ extension CursorPosition {
 }
 
 extension Result where Failure == ReadError {
-    /// Returns the value, or throws the read error as a problem.
+    /// Returns the value, or throws the read error as an HTTP error (`Problem`).
     func orProblem() throws(Problem) -> Success {
         switch self {
         case .success(let value): return value

@@ -18,8 +18,8 @@ extension ReadPlan {
         return nil
     }
 
-    /// Records that a polled range has not changed up to `revision`, so that the history before it is not
-    /// scanned again.
+    /// Records that a long-polled key range has not changed up to `revision`, so that the next check scans
+    /// only later changes.
     public mutating func markUnchanged(through revision: Revision) {
         guard case .range(var query) = target, let after = query.after else { return }
         query.after = max(after, revision)
@@ -28,8 +28,8 @@ extension ReadPlan {
 }
 
 extension WritePlan {
-    /// The store rows whose change makes a retry worthwhile. A task claim waits for one row per task kind
-    /// that it accepts.
+    /// The store rows that this waiting write watches: it is retried when one of them changes. A task claim
+    /// watches one row per task kind that it accepts.
     public var awaitedRows: [RowKey] {
         if case .task(let form) = responseKind, let kinds = form.claim?.kinds, kinds.count > 1 {
             return Set(kinds).sorted().map { RowKey(.taskLane, $0) }

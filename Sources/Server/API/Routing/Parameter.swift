@@ -43,11 +43,12 @@ public enum Parameter: String, Sendable, CaseIterable {
     // Presentation
     case explain, pretty
 
-    /// All parameters by name. `init(rawValue:)` compares with every case, which is slow.
+    /// All parameters by name. This is faster than `init(rawValue:)`, which compares the name with every
+    /// case.
     static let byName = Dictionary(uniqueKeysWithValues: allCases.map { ($0.rawValue, $0) })
 
-    /// Parameters reserved for future versions. They would change a request's meaning, so they are rejected
-    /// explicitly.
+    /// Parameters reserved for future versions. They get their own error, because ignoring one would change
+    /// the request's meaning.
     static let reserved: Set<String> = [
         "fanout", "as_of",
     ]
@@ -60,7 +61,7 @@ extension Parameter {
     static let freshness: [Parameter] = [.consistency, .maxLag, .or, .minRevision, .timeout]
     /// The parameters that control how a write reaches the leader.
     static let routing: [Parameter] = [.timeout, .redirect, .forward, .explain]
-    /// The parameters of a write that may be fenced.
+    /// The parameters of a write that may be guarded by fencing tokens.
     static let fenced: [Parameter] = [.fence] + routing
     /// The parameters for sending a message.
     static let sending: [Parameter] = [.channel, .from, .delivery, .ordering, .ttl, .key, .wait] + routing

@@ -10,7 +10,8 @@ struct Parameters {
     /// The wait time from a header such as `Prefer: wait=30` (RFC 7240). Routes that cannot wait ignore it,
     /// because it is only a preference.
     var preferredWait: Instant.TimeAmount?
-    /// `Prefer: redirect`.
+    /// Whether the request has `Prefer: redirect`, which asks a follower to redirect to the leader instead of
+    /// forwarding.
     var prefersRedirect = false
 
     init() {}
@@ -155,7 +156,7 @@ struct Parameters {
             .with("parameter", .text(name.rawValue))
     }
 
-    /// Rejects `names` unless `needed` is also present.
+    /// Throws if any of the parameters `names` is given without the parameter `needed`.
     func require(_ needed: Parameter, for names: Parameter...) throws(Problem) {
         guard self[needed] == nil else { return }
         for name in names where self[name] != nil {
@@ -164,7 +165,7 @@ struct Parameters {
         }
     }
 
-    /// Rejects `names` if `other` is present.
+    /// Throws if any of the parameters `names` is given together with the parameter `other`.
     func reject(_ names: Parameter..., with other: Parameter) throws(Problem) {
         guard self[other] != nil else { return }
         for name in names where self[name] != nil {

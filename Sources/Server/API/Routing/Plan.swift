@@ -15,7 +15,8 @@ public enum Plan: Sendable {
     case write(WritePlan)
     /// Commit several commands in order, then render all outcomes.
     case importLines(ImportPlan)
-    /// Establish the requested consistency, then render from the keyspace.
+    /// Wait until this node can serve the requested consistency level, then render the response from the
+    /// keyspace.
     case read(ReadPlan)
     /// Collect this node's status, then render it.
     case local(LocalPlan)
@@ -93,13 +94,13 @@ public enum Routing: Sendable, Equatable {
     case never
 }
 
-/// A write of one command.
+/// A parsed write request that is committed as one command.
 public struct WritePlan: Sendable {
     /// The change that a write makes.
     public enum Change: Sendable {
         /// Apply this operation.
         case operation(Store.Operation)
-        /// Compact the history, keeping this many of the newest revisions.
+        /// Compact the revision history, keeping this many of the newest revisions.
         case compactKeeping(UInt64)
     }
 
@@ -153,7 +154,8 @@ public struct WritePlan: Sendable {
     /// The fencing tokens that must be current.
     let fences: [Fence]
 
-    /// The operation to commit, given the revision that this node has applied.
+    /// Returns the operation to commit. `revision` is this node's current revision, from which a "keep N
+    /// revisions" compaction computes its target.
     public func operation(at revision: Revision) -> Store.Operation {
         let operation = unfenced(at: revision)
         return fences.isEmpty ? operation : .fenced(fences, operation)
@@ -163,7 +165,7 @@ public struct WritePlan: Sendable {
         switch change {
         case .operation(let operation): return operation
         case .compactKeeping(let count):
-            // The current revision is always kept.
+            // The current revision is always kept and counts as one of the `count` revisions.
             let older = max(count, 1) - 1
             return .compact(Revision(revision.rawValue > older ? revision.rawValue - older : 0))
         }
@@ -213,7 +215,7 @@ public struct ReadPlan: Sendable {
         case leases(LeaseQuery)
         /// The changes between two revisions.
         case difference(DiffQuery)
-        /// The history retention settings.
+        /// The retention settings of the revision history.
         case compaction
         /// Locks, elections or semaphores.
         case locks(LockQuery)
@@ -221,7 +223,7 @@ public struct ReadPlan: Sendable {
         case lockWatch(LockWatch)
         /// The outcome of an earlier request, with its ID as the client wrote it.
         case request(RequestReference, displayID: [UInt8])
-        /// A query that carries its own rendering closure.
+        /// A read that includes the closure that renders its response.
         case query(ReadQuery)
         /// Tasks, workers or schedules.
         case tasks(TaskQuery)
@@ -265,8 +267,8 @@ public struct ReadPlan: Sendable {
         }
     }
 
-    /// The latest revision that the client claims to have seen. If the cluster never reached that revision,
-    /// the cluster has been restored or recreated since.
+    /// The latest revision that the client claims to have seen. If this cluster never reached that revision,
+    /// it must have been restored or recreated.
     public var knownRevision: Revision {
         let seen: Revision? =
             switch target {
@@ -288,9 +290,10 @@ public struct KeyQuery: Sendable {
     public var revision: Revision?
     /// Whether to return JSON with the key's metadata instead of the raw value.
     var meta = false
-    /// The key counts as unchanged unless it was modified after this revision.
+    /// For a conditional read or long poll: the key counts as changed only if it was modified after this
+    /// revision.
     var after: Revision?
-    /// The key counts as unchanged if it matches one of these tags.
+    /// The `If-None-Match` entity tags. The key counts as unchanged if its revision matches one of them.
     var ifNoneMatch: EntityTags?
     /// The read fails with 412 unless the key matches one of these tags.
     var ifMatch: EntityTags?
@@ -328,10 +331,12 @@ public struct RangeQuery: Sendable {
     var descending = false
     /// Lists only keys modified after this revision.
     var since: Revision?
-    /// The range counts as unchanged unless one of its keys was modified after this revision.
+    /// For a conditional read or long poll: the range counts as changed only if one of its keys was modified
+    /// after this revision.
     var after: Revision?
     var position: CursorPosition?
-    /// The length of the client's prefix. The search for the delimiter starts after it.
+    /// The length in bytes of the `prefix` parameter. The search for the delimiter in each key starts after
+    /// that many bytes.
     var prefixCount = 0
     let link: PageLink
 }
@@ -348,7 +353,7 @@ public struct LocalPlan: Sendable {
         case gossip
         /// The failure detector's diagnosis of each peer.
         case detector
-        /// The cluster's diagnostic report, and the comparison of the replicas' digests.
+        /// `doctor` is the cluster's diagnostic report. `verify` compares the hashes of the replicas' states.
         case doctor, verify
         /// The cluster as a whole.
         case cluster
@@ -362,9 +367,9 @@ public struct LocalPlan: Sendable {
         case raft
         /// Log entries, starting at an index.
         case raftLog(from: LogIndex?, limit: Int)
-        /// The latest role changes. With `wait`, the response waits for the next one.
+        /// The latest Raft role changes. With `wait`, the response waits for the next one.
         case transitions(limit: Int, wait: Instant.TimeAmount?)
-        /// One of the probes.
+        /// A liveness, readiness or startup probe.
         case probe(ProbeQuery)
         /// The health summary in etcd's format, or the full document.
         case health(full: Bool)
@@ -378,7 +383,7 @@ public struct LocalPlan: Sendable {
         case participantState(String, at: HybridTime?)
         /// Publishes a participant's state, as JSON.
         case publishState(String, [UInt8])
-        /// Performs a participant's step.
+        /// Performs a participant's atomic step: consumes messages, publishes its state and sends messages.
         case step(ParticipantStep)
         /// A consistent global snapshot of all participants' states and in-flight messages.
         case snapshot
@@ -419,7 +424,7 @@ public struct ProbeQuery: Sendable, Equatable {
     public let kind: Kind
     /// If set, only this check is reported.
     public var check: String?
-    /// Whether every check gets a line.
+    /// Whether the response lists each health check on its own line.
     public var isVerbose = false
     /// The checks to ignore.
     public var excluded: [String] = []

@@ -1,5 +1,5 @@
-// Classifies parsed requests for the checks that all routes share. The switches have no default case, so that
-// every new case of ``Plan`` has to be classified.
+// Classifies parsed requests (``Plan``) for the checks that all routes share. The switches deliberately have
+// no default case, so that the compiler forces each new kind of request to be classified.
 
 extension Plan {
     /// Whether executing the request changes anything, regardless of its HTTP method.
@@ -38,7 +38,8 @@ extension LocalPlan.View {
             .transitions, .probe, .health, .metrics, .participantState, .clock(.read), .clock(.now),
             .clock(.skew), .backup(.list), .backup(.fetch(.some, _)):
             false
-        // Even without `ack=auto`, reading an inbox counts as a delivery attempt.
+        // Reading an inbox has a side effect even if it acknowledges nothing: it increments the messages'
+        // delivery counts.
         case .inbox, .acknowledge, .publishState, .step, .snapshot, .clock(.tick), .clock(.observe): true
         // These requests have side effects: they write a checkpoint, or make every node hash its state.
         case .backup(.create), .backup(.fetch(.none, _)), .verify: true

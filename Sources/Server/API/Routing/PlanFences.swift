@@ -5,7 +5,8 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Returns a write's fences from both the `Parley-Fence` header and the `fence` parameter.
+    /// Returns the fencing tokens that a write requires, from both the `Parley-Fence` header and the `fence`
+    /// parameter.
     func fences(_ request: RequestContext) throws(Problem) -> [Fence] {
         let hasHeader = request.http.field("parley-fence") != nil
         guard hasHeader || request.parameters[.fence] != nil else { return [] }
@@ -24,7 +25,7 @@ extension HTTPAPI {
         return fences
     }
 
-    /// Rejects fences on a request that writes nothing, where they would have no effect.
+    /// Rejects fencing tokens on a request that writes nothing, where they would have no effect.
     func rejectFences(_ request: RequestContext, _ reason: String) throws(Problem) {
         if request.http.field("parley-fence") != nil {
             throw Problem(.badRequest, "\(reason) does not support Parley-Fence")
@@ -36,8 +37,8 @@ extension HTTPAPI {
         }
     }
 
-    /// Parses a list of fences. Names are percent-encoded, so they cannot contain a separator. An election or
-    /// semaphore is prefixed with its collection, as in `elections/e`.
+    /// Parses a list of lock names with fencing tokens. Names are percent-encoded, so they cannot contain a
+    /// separator. Election and semaphore names have a prefix, as in `elections/e`.
     private static func fences(
         _ list: ArraySlice<UInt8>, separator: Unicode.Scalar, source: (kind: String, name: String)
     ) throws(Problem) -> [Fence] {
@@ -52,7 +53,7 @@ extension HTTPAPI {
                 ).with(source.kind, .text(source.name))
             }
             fences.append(fence)
-            // Stop parsing an oversized list; the caller rejects it by its count.
+            // Stop once the list exceeds the limit. The caller then rejects it as too long.
             if fences.count > Store.Limits.fenceCount { break }
         }
         return fences
@@ -72,7 +73,7 @@ extension HTTPAPI {
 }
 
 extension Fence {
-    /// Parses one fence; returns nil if it is invalid.
+    /// Parses one lock name with its fencing token; returns nil if the text is invalid.
     fileprivate init?(_ text: ArraySlice<UInt8>, separator: UInt8) {
         var text = text
         while let first = text.first, first == 32 || first == 9 { text.removeFirst() }

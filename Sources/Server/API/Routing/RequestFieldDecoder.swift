@@ -137,7 +137,7 @@ struct RequestFieldDecoder: FieldVisitor {
         try assign(.bytes(body), as: &value, name)
     }
 
-    /// Parses a parameter as a value of this shape; nil if that is not possible.
+    /// Parses a query parameter as a value of the type `shape`; nil if that is not possible.
     private func read(_ parameter: Parameter, _ shape: FieldType, _ rule: FieldRule) throws(Problem)
         -> APIValue?
     {
@@ -195,7 +195,7 @@ struct RequestFieldDecoder: FieldVisitor {
 }
 
 extension FieldRule {
-    /// The rule as an error message that follows a field's name.
+    /// The rule in words, to follow the field's name in an error message.
     fileprivate var requirement: String {
         switch kind {
         case .any: "has the wrong type"
@@ -235,7 +235,8 @@ extension JSONWriter {
     mutating func fields(_ value: some FieldCodable) {
         var value = value
         var shown = JSONFieldEncoder(json: JSONWriter(capacity: 0))
-        // Swap rather than copy: a shared buffer would trigger copy-on-write.
+        // Swap the writer into the encoder instead of copying it, because a shared buffer would trigger
+        // copy-on-write.
         swap(&shown.json, &self)
         value.fields(&shown)
         swap(&shown.json, &self)

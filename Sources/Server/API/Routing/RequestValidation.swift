@@ -1,5 +1,5 @@
-// Checks that precede route handling: the request's host and origin, and that it has no headers that would be
-// silently ignored.
+// Checks that run before a route's handler. They validate the request's host and origin, and reject headers
+// that would otherwise be silently ignored.
 
 import HTTP
 import Primitives
@@ -22,8 +22,8 @@ struct HostRules: Sendable {
             settings.allowedHosts.map { $0.lowercased() } + ["localhost", Self.name(of: host.lowercased())]
     }
 
-    /// Rejects unknown hosts (against DNS rebinding, as in CVE-2018-1098) and cross-site state-changing
-    /// requests. Records the origin if it may read the response.
+    /// Rejects unknown `Host` names, which prevents DNS rebinding (as in CVE-2018-1098), and cross-site
+    /// requests that change state. If CORS allows the request's origin, records that origin in `traits`.
     func check(_ request: HTTP.Request, traits: inout RequestTraits) throws(Problem) {
         if !allowedHosts.isEmpty {
             let host = Self.name(of: String(decoding: request.authority, as: UTF8.self).lowercased())
@@ -41,11 +41,12 @@ struct HostRules: Sendable {
     /// Rejects a request that a page of another site has sent, unless `--cors-origin` allows that site.
     func rejectCrossSite(_ request: HTTP.Request) throws(Problem) {
         if let origin = request.field("origin") { return try check(origin: origin, of: request) }
-        // Images, frames and links send no Origin.
+        // Browsers send no `Origin` for images, frames and links, so fall back to `Sec-Fetch-Site`.
         let site = request.field("sec-fetch-site")
         guard site != nil || request.method.isSafe && Self.isFromBrowser(request) else { return }
         if let site, site.elementsEqual("same-origin".utf8) || site.elementsEqual("none".utf8) { return }
-        // Over plain HTTP browsers send no Sec-Fetch-Site either, and a page can suppress its Referer.
+        // Over plain HTTP, browsers send no `Sec-Fetch-Site`, so fall back to `Referer`. A page can suppress
+        // that header, so its absence does not prove a same-site request.
         if let referer = request.field("referer") {
             let parts = referer.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
             let origin = referer[..<(parts.count > 2 ? parts[2].endIndex : referer.endIndex)]
@@ -125,7 +126,8 @@ extension RequestTraits {
 }
 
 extension HTTPAPI {
-    /// Parses the query parameters, and rejects anything that would otherwise be ignored.
+    /// Parses the query parameters, and rejects any parameter or header that the route would otherwise
+    /// silently ignore.
     func accept(
         _ request: HTTP.Request, on route: RouteEntry, traits: inout RequestTraits
     ) throws(Problem) -> Parameters {

@@ -1,4 +1,5 @@
-// Writes that wait for an item by retrying until their result is not empty.
+// Long-polling writes, such as receiving from a queue or claiming a task. They are retried until they return
+// an item.
 
 public import Primitives
 public import Store
@@ -9,7 +10,7 @@ public struct RetryPlan: Sendable, Equatable {
     public let row: RowKey
     /// The total time to keep retrying.
     public let wait: Instant.TimeAmount
-    /// The outcome to report when that time has passed.
+    /// The outcome to report if `wait` elapses without a result.
     public let emptyOutcome: Outcome
 }
 
@@ -20,7 +21,8 @@ extension WritePlan {
         case .act(let form): return form.retry
         case .task(let form):
             guard let claim = form.claim, let wait = claim.wait, wait > .zero else { return nil }
-            // A claim that accepts several task kinds is woken by a new task of any kind.
+            // A claim for exactly one task kind watches that kind's row. Any other claim is woken by a new
+            // task of any kind.
             let row =
                 claim.kinds.count == 1 ? RowKey(.taskLane, claim.kinds[0]) : RowKey(.taskLane)
             return RetryPlan(row: row, wait: wait, emptyOutcome: .coordinated(.task(.claimed([]))))
@@ -33,8 +35,8 @@ extension WritePlan {
         }
     }
 
-    /// Whether a retry could succeed, as far as this node knows. The retry may still find nothing, because
-    /// the ready tasks may be of other kinds or need other labels.
+    /// Whether retrying this long-polling write could return an item, judging by this node's state. The retry
+    /// may still find nothing, for example if the ready tasks are of other kinds.
     public func retryMaySucceed(in keyspace: borrowing Keyspace) -> Bool {
         if case .job(let form) = responseKind, let claim = form.claim {
             return keyspace.hasPart(of: claim.job, for: claim.worker)

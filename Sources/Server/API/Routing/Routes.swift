@@ -1,5 +1,5 @@
-// The route table. It drives the router, OPTIONS and 405 responses, parameter validation, the metrics' route
-// label, and the comparison with the OpenAPI document.
+// The route table. The router, OPTIONS and 405 responses, parameter validation and the metrics' route label
+// all come from it. A test compares it with the OpenAPI document.
 
 public import HTTP
 package import Store
@@ -14,7 +14,8 @@ public struct RouteIndex: Hashable, Sendable {
     public static var all: [RouteIndex] { RouteEntry.all.indices.map { RouteIndex(number: $0) } }
 }
 
-/// Identifies a route that has no planner closure. The raw value is its index in the table.
+/// Identifies a route that `HTTPAPI` parses with its own methods, not with a closure in the route's entry.
+/// The raw value is the route's index in the table.
 enum RouteID: UInt8, CaseIterable {
     case getKey, putKey, deleteKey, incrementKey
     case listKeys, importKeys, deleteKeys, compact, transact
@@ -58,13 +59,13 @@ public struct RouteEntry: Sendable {
     public let authorization: RouteAuthorization
     /// The accepted query parameters; all others are rejected.
     public let parameters: [Parameter]
-    /// Whether the pattern has a capture. No pattern has more than two.
+    /// Whether the path pattern has a placeholder such as `{name}`. No pattern has more than two.
     let hasCapture: Bool
     /// Whether the route is exempt from rate limits.
     public let isRateLimitExempt: Bool
-    /// Whether the route only renews something that the client already holds.
+    /// Whether the route only renews a lease, lock or claim that the client already holds.
     let isRenewal: Bool
-    /// The route's ID, if it has no `planner`.
+    /// The route's ID; nil if the route is parsed by its own `planner` closure instead.
     let id: RouteID?
     let planner: Planner?
     /// The type that the query is parsed into, if any. Its fields give the OpenAPI parameter schemas.
@@ -196,7 +197,8 @@ extension RouteEntry {
         route(.beginJob, .post, "/jobs", .of(BeginJob.self), Parameter.fenced),
         route(.getJob, .get, "/jobs/{job}", .read(.jobs), Parameter.freshness + [.wait]),
         route(.cancelJob, .delete, "/jobs/{job}", .of(CancelJob.self), Parameter.fenced),
-        // Must precede the next route, which would also match.
+        // This route must precede `/jobs/{job}/parts/{part}`, which would also match
+        // `/jobs/{job}/parts/claim`.
         route(
             .claimPart, .post, "/jobs/{job}/parts/claim", .of(ClaimPart.self),
             [.worker, .wait] + Parameter.fenced),

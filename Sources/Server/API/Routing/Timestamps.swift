@@ -5,9 +5,8 @@ package import Primitives
 /// Parses an RFC 3339 timestamp such as `2026-11-22T10:00:00Z` or `2026-11-22T11:00:00.25+01:00`. Returns nil
 /// for anything else, including dates that do not exist.
 ///
-/// Digits beyond milliseconds are dropped, which does not affect comparisons with millisecond times. A leap
-/// second maps to the millisecond before it. A space is accepted for the plus sign, because an unencoded plus
-/// in a query decodes to a space.
+/// Digits beyond milliseconds are dropped. A leap second maps to the millisecond before it. A space is
+/// accepted for the plus sign, because an unencoded plus in a query decodes to a space.
 package func parseTimestamp(_ text: [UInt8]) -> WallTime? {
     var reader = TimestampReader(text)
     guard let year = reader.number(4), reader.skip("-"), let month = reader.number(2), reader.skip("-"),
@@ -114,7 +113,7 @@ extension Parameters {
     }
 }
 
-/// A point in the store's history.
+/// A point in the store's revision history, given as a revision or a time.
 enum HistoryPoint: Sendable, Equatable {
     case revision(Revision)
     /// The last revision committed at or before this time.

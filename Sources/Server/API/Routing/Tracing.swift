@@ -5,12 +5,12 @@ public import HTTP
 public import Primitives
 
 extension HTTPAPI {
-    /// Returns the request's trace context; nil if it is absent or invalid.
+    /// Returns the request's W3C trace context; nil if it is absent or invalid.
     ///
-    /// `tracestate` lines are joined and propagated unchanged, or dropped if they exceed the length that the
-    /// Recommendation requires to be propagated.
+    /// `tracestate` headers are joined and passed on unchanged, or dropped if they are longer than the W3C
+    /// specification requires implementations to support.
     public func trace(of request: HTTP.Request) -> TraceContext? {
-        // Almost every request returns here.
+        // Fast path: almost no request has a `traceparent` header.
         guard let parent = request.field("traceparent"), request.fields(named: "traceparent").count == 1
         else { return nil }
         let lines = request.fields(named: "tracestate").map { String(decoding: $0, as: UTF8.self) }

@@ -80,8 +80,8 @@ enum NewTasks {
         } catch { throw problem(error, list) }
     }
 
-    /// Returns the error for a dependency cycle. Every task in a cycle has a name, because another task
-    /// refers to it by name.
+    /// Returns the error for a dependency cycle, which lists the tasks by name. Every task in a cycle has a
+    /// name, because dependencies within a batch are given by name.
     private static func problem(_ cycle: TaskBatch.DependencyCycle, _ list: [TaskReader]) -> Problem {
         let names = cycle.indices.compactMap { list[$0].name }
         var json = JSONWriter()
@@ -96,7 +96,7 @@ enum NewTasks {
 
 /// Parses a new task.
 struct TaskReader {
-    /// The context of the task, which determines its allowed fields.
+    /// Where the task appears (alone, in a batch or in a schedule), which determines its allowed fields.
     enum Context {
         case single
         /// The task is at this index in a list of tasks that are added together.

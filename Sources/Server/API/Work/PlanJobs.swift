@@ -7,14 +7,14 @@ import Store
 
 /// The request details needed to render or retry a job write.
 struct JobRequestInfo: Sendable {
-    /// The parameters of a claim.
+    /// The parameters of a request to claim a job part.
     struct Claim: Sendable {
         var job: JobID
         var worker: String
         var wait: Instant.TimeAmount?
     }
 
-    /// Nil unless the request is a claim.
+    /// The claim's parameters, or nil if the request does not claim a job part.
     var claim: Claim?
 }
 
@@ -35,13 +35,13 @@ public struct JobQuery: Sendable {
 }
 
 extension HTTPAPI {
-    /// Plans `POST /jobs`, whose body specifies the parts and how to combine their results.
+    /// Parses `POST /jobs`, whose body specifies the parts and how to combine their results.
     func planBeginJob(_ request: RequestContext) throws(Problem) -> Plan {
         try expectJSON(request.http)
         return .write(try job(BeginJob(try JobReader.read(request.http.body)), request))
     }
 
-    /// `POST /jobs/{job}/parts/claim`.
+    /// Parses `POST /jobs/{job}/parts/claim`.
     func planClaimPart(_ request: RequestContext) throws(Problem) -> Plan {
         let (id, parameters) = (try jobID(request), request.parameters)
         let claim = JobRequestInfo.Claim(
@@ -49,7 +49,8 @@ extension HTTPAPI {
         return .write(try job(ClaimPart(id, worker: claim.worker), request, JobRequestInfo(claim: claim)))
     }
 
-    /// Plans `POST /jobs/{job}/parts/{part}` and its subpaths, by which a worker reports on its claim.
+    /// Parses `POST /jobs/{job}/parts/{part}` and its subpaths, by which a worker completes, fails, renews or
+    /// releases its claim on a part.
     func planPartReport(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         let (id, part) = (try jobID(request), try partNumber(request))
         let token = try request.parameters.requiredNumber(.token, "the token from the claim")
@@ -77,12 +78,12 @@ extension HTTPAPI {
         }
     }
 
-    /// `DELETE /jobs/{job}`.
+    /// Parses `DELETE /jobs/{job}`, which cancels a job.
     func planCancelJob(_ request: RequestContext) throws(Problem) -> Plan {
         .write(try job(CancelJob(try jobID(request)), request))
     }
 
-    /// `GET /jobs` and `GET /jobs/{job}`.
+    /// Parses `GET /jobs` and `GET /jobs/{job}`.
     func planJobs(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         let query = JobQuery(

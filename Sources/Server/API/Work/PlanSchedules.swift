@@ -6,14 +6,14 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// `PUT /schedules/{schedule}`.
+    /// Parses `PUT /schedules/{schedule}`.
     func planPutSchedule(_ request: RequestContext) throws(Problem) -> Plan {
         let name = try resourceName("schedule", request)
         try expectJSON(request.http)
         return .write(try task(PutSchedule(name, try SchedulePlan(json: request.http.body)), request))
     }
 
-    /// `DELETE /schedules/{schedule}`.
+    /// Parses `DELETE /schedules/{schedule}`.
     func planDeleteSchedule(_ request: RequestContext) throws(Problem) -> Plan {
         .write(try task(DeleteSchedule(try resourceName("schedule", request)), request))
     }

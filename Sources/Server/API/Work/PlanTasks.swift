@@ -15,7 +15,7 @@ struct TaskRequestInfo: Sendable {
         var wait: Instant.TimeAmount?
     }
 
-    /// Nil unless the request is a claim.
+    /// The claim's parameters, or nil if the request does not claim tasks.
     var claim: Claim?
     /// The client's names for the tasks of a batch.
     var names: [String?] = []
@@ -43,7 +43,7 @@ public struct TaskQuery: Sendable {
 }
 
 extension HTTPAPI {
-    /// Plans `POST /tasks`, whose body is one task or a batch.
+    /// Parses `POST /tasks`, whose body is one task or a list of tasks.
     func planAddTask(_ request: RequestContext) throws(Problem) -> Plan {
         try expectJSON(request.http)
         switch try NewTasks(request.http.body) {
@@ -53,7 +53,7 @@ extension HTTPAPI {
         }
     }
 
-    /// `POST /tasks/claim`.
+    /// Parses `POST /tasks/claim`.
     func planClaimTasks(_ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         let maximum = try parameters.number(.max, in: 1...UInt64(Store.Limits.taskClaims))
@@ -67,7 +67,7 @@ extension HTTPAPI {
             try write(.operation(.act(action)), .task(TaskRequestInfo(claim: claim)), request))
     }
 
-    /// Plans `POST /tasks/{task}/…`, by which a worker reports on its claim.
+    /// Parses `POST /tasks/{task}/…`, by which a worker reports on a task that it has claimed.
     func planTaskReport(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         let (id, parameters) = (try taskID(request), request.parameters)
         let token = try parameters.requiredNumber(.token, "the token from the claim")
@@ -89,17 +89,17 @@ extension HTTPAPI {
         return .write(try task(action, request))
     }
 
-    /// `GET /tasks/watch`.
+    /// Parses `GET /tasks/watch`, which streams the state transitions of tasks.
     func planWatchTasks(_ request: RequestContext) throws(Problem) -> Plan {
         try planTransitions(request, of: AlgorithmSpecification.task.name)
     }
 
-    /// `DELETE /tasks/{task}`.
+    /// Parses `DELETE /tasks/{task}`, which cancels a task.
     func planCancelTask(_ request: RequestContext) throws(Problem) -> Plan {
         .write(try task(CancelTask(try taskID(request)), request))
     }
 
-    /// `PUT /workers/{worker}`.
+    /// Parses `PUT /workers/{worker}`, which registers a worker or renews its registration.
     func planRegisterWorker(_ request: RequestContext) throws(Problem) -> Plan {
         let (name, parameters) = (try resourceName("worker", request), request.parameters)
         let maximum = UInt64(Store.Limits.workerCapacity)
@@ -110,12 +110,12 @@ extension HTTPAPI {
         return .write(try applyingHoldParameter(try task(action, request), request))
     }
 
-    /// `DELETE /workers/{worker}`.
+    /// Parses `DELETE /workers/{worker}`.
     func planRemoveWorker(_ request: RequestContext) throws(Problem) -> Plan {
         .write(try task(RemoveWorker(worker: try resourceName("worker", request)), request))
     }
 
-    /// Plans the `GET` routes of tasks, workers and schedules.
+    /// Parses the `GET` requests for tasks, workers and schedules.
     func planTasks(_ route: RouteID, _ request: RequestContext) throws(Problem) -> Plan {
         let parameters = request.parameters
         let target: TaskQuery.Target

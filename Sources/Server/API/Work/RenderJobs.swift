@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Converts a rejected job operation to a problem.
+    /// Converts a rejected job operation to an HTTP error (`Problem`).
     static func problem(_ rejection: JobRejection) -> Problem {
         func jobProblem(_ code: ProblemCode, _ id: JobID, _ part: UInt32?, _ detail: String) -> Problem {
             let problem = Problem(code, detail).with("job", .text(id.description))
@@ -151,7 +151,7 @@ extension HTTPAPI {
             if canWait, job.isRunning { return .wait }
             var results: [PartResult] = []
             keyspace.forEachResult(of: id) { results.append(PartResult(part: $0, json: $1)) }
-            // The results were validated as JSON when they were submitted.
+            // `try?` is safe here: the results were validated as JSON when they were submitted.
             let combined =
                 results.isEmpty ? nil : try? job.combination.combine(results, of: job.count)
             return .response(

@@ -6,7 +6,7 @@ import Primitives
 import Store
 
 extension HTTPAPI {
-    /// Converts a rejected task operation to a problem.
+    /// Converts a rejected task operation to an HTTP error (`Problem`).
     static func problem(_ rejection: TaskRejection) -> Problem {
         switch rejection {
         case .notFound(let id):

@@ -36,7 +36,8 @@ final class AuditRecorder: LoopComponent {
         let problem = response.problem
         guard request.audited.isMutating || problem?.isAccessDenial == true else { return }
         var record = makeRecord(of: request)
-        // Browsers get a rejection inside an event stream, whose HTTP status does not show it.
+        // Prefer the problem's status. A browser gets a rejection inside an event stream, whose HTTP status
+        // does not show the error.
         record.status = problem?.status ?? response.status
         record.problem = problem
         if record.requestID == nil, request.audited.isMutating {
@@ -45,7 +46,7 @@ final class AuditRecorder: LoopComponent {
         append(record)
     }
 
-    /// Records that the client disconnected. Its write may still be applied.
+    /// Records that the client disconnected during a write. The write may still be applied.
     private func recordDisconnect(of handle: RequestHandle) {
         guard let request = inFlight.end(handle), request.audited.isMutating else { return }
         append(makeRecord(of: request))

@@ -66,8 +66,8 @@ final class AuditFile: Sendable {
         if accepted < records.count { queue.lost.add(UInt64(records.count - accepted), ordering: .relaxed) }
     }
 
-    /// Makes the writer reopen the file after log rotation. If the queue is full, the writer reopens the file
-    /// at its next write instead.
+    /// Asks the writer thread to reopen the file after log rotation. If the queue is full, the request is
+    /// dropped and the thread reopens the file at its next write.
     func reopen() { _ = queue.records.post(.reopen) }
 
     /// Flushes the queued records and stops the thread, waiting at most one second.
@@ -78,7 +78,7 @@ final class AuditFile: Sendable {
     }
 }
 
-/// The open file. Another program may truncate or rename it at any time, so its size is never cached.
+/// The open audit file. Another program may truncate or rename it at any time, so its size is never cached.
 private struct OpenAuditFile: ~Copyable {
     let file: Descriptor
 

@@ -57,7 +57,7 @@ final class AuditTrail: StreamableLog {
         }
     }
 
-    /// The rejections of one address within one second.
+    /// The rejected requests from one client address within one second.
     private struct RejectionBurst {
         /// The maximum number of rejections that are recorded individually. Without this limit, one client's
         /// rejections could displace everything else in the audit file.
@@ -98,7 +98,7 @@ final class AuditTrail: StreamableLog {
         }
     }
 
-    /// At the end of each second, adds a record with the number of rejections that were not recorded
+    /// Once a second has ended, adds a summary record that counts the rejections that were not recorded
     /// individually.
     func flushBursts(at time: WallTime) {
         guard time.milliseconds / 1_000 != second else { return }
@@ -127,7 +127,8 @@ final class AuditTrail: StreamableLog {
     /// Clears the records that were queued for the file.
     func markWritten() { unwritten?.removeAll(keepingCapacity: true) }
 
-    /// Returns the position at which a stream resumes after `id`, and whether this process knows `id`.
+    /// Returns the position at which a stream resumes after the record `id`, and whether this run of the node
+    /// knows that ID.
     func position(after id: TransitionID?) -> (place: UInt64, isKnown: Bool) {
         guard let id else { return (0, true) }
         return id.process == process && id.number <= lastPosition ? (id.number, true) : (0, false)

@@ -1,7 +1,7 @@
 import Primitives
 
-/// Decides what a node serves between its start and the first time a leader confirms its state. Until then
-/// authentication may have been enabled, or a token revoked, without the node knowing.
+/// Decides what a node may serve after startup, until a leader confirms that its state is up to date. Before
+/// that, authentication may have been enabled, or a token revoked, without the node knowing.
 struct AuthReadiness {
     /// The node's state when a request arrives.
     struct NodeState {
@@ -24,9 +24,10 @@ struct AuthReadiness {
     static let statusWait = Instant.TimeAmount.seconds(1)
 
     private(set) var isConfirmed = false
-    /// The applied index at startup, if neither the state nor the rest of the log had any user.
+    /// The applied index at startup, if the state was public: no user existed in it or in the unapplied log
+    /// entries. Otherwise nil.
     private var publicIndex: LogIndex?
-    /// The end of the grace period in which a leader may still contact the node.
+    /// Until this time, the node waits for a leader instead of serving its unconfirmed state.
     private var graceEnd = Instant.never
 
     /// Creates the policy for a node whose state must not be served before a leader confirms it.
@@ -39,8 +40,8 @@ struct AuthReadiness {
 
     mutating func confirm() { isConfirmed = true }
 
-    /// Whether the node's state may be served. Without users and without a leader, a restarted node is no
-    /// different from a partitioned one.
+    /// Whether the node's state may be served: either a leader has confirmed it, or it has no users to
+    /// protect and the wait for a leader is over.
     func servesData(_ state: NodeState) -> Bool {
         isConfirmed || hasPublicCopy(state) && state.now >= graceEnd
     }

@@ -165,7 +165,8 @@ final class Authenticator: EnvironmentAccess {
         _ pending: PendingAuthorization, _ problem: Problem, on handle: RequestHandle, isFresh: Bool = true
     ) -> Bool {
         if isFresh {
-            // A client that lacks a permission is still authenticated.
+            // A client that only lacks a permission is authenticated, so its request counts against its
+            // user's rate limit.
             let principal = problem.code == .permissionDenied ? inFlight[handle]?.principal : nil
             guard rateLimits.admit(pending.request, on: nil, by: principal, handle) else { return false }
             let traits = responder.api.traits(of: pending.request)
@@ -285,8 +286,9 @@ final class Authenticator: EnvironmentAccess {
         }
     }
 
-    /// Returns whether a request may proceed although the node does not know the auth state; if not, it was
-    /// rejected or will resume later. `failure` is the error from an earlier attempt to reach the leader.
+    /// Returns whether a request may proceed before this node has caught up on users and permissions. If not,
+    /// the request was rejected or will resume later. `failure` is the error from an earlier attempt to reach
+    /// the leader.
     func allowsBeforeCatchUp(
         _ pending: PendingAuthorization, on handle: RequestHandle, after failure: ProblemCode? = nil
     ) -> Bool {

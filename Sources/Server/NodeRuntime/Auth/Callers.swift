@@ -28,7 +28,7 @@ private final class VerifiedToken {
 /// The callers of all requests in flight, by connection slot.
 final class Callers {
     private var bySlot: [(generation: UInt32, caller: Caller)?] = []
-    /// The last verified token of each slot.
+    /// The last verified token on each connection slot.
     private var tokens: [VerifiedToken?] = []
     /// The verified tokens by principal, cleared when permissions change. A client's many connections share
     /// one copy of its token, which then stays in the CPU cache.
@@ -46,7 +46,8 @@ final class Callers {
     subscript(handle: RequestHandle) -> Caller? {
         get { has(handle) ? bySlot[Int(handle.slot)]?.caller : nil }
         set {
-            // The slot of a closed connection may have been reused.
+            // When clearing, check that the entry still belongs to this request: another connection may have
+            // reused the slot.
             guard newValue != nil || has(handle) else { return }
             while bySlot.count <= handle.slot { bySlot.append(nil) }
             bySlot[Int(handle.slot)] = newValue.map { (handle.generation, $0) }

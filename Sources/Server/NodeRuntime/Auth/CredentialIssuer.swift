@@ -35,8 +35,8 @@ final class CredentialIssuer: EnvironmentAccess {
         guard core.node.replica.keyspace.agreedLevel >= .users else {
             return responder.reject(handle, .upgradeUnfinished, plan.traits)
         }
-        // An anonymous request can only be an attempt to create the first user. If one exists, reject it
-        // without hashing.
+        // An anonymous request here can only be an attempt to create the first user. If a user already
+        // exists, reject the request without hashing its password.
         if core.node.replica.keyspace.access.isBootstrapped, callers[handle] == nil {
             return responder.send(
                 handle,

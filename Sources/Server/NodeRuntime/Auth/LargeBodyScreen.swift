@@ -38,7 +38,8 @@ final class LargeBodyScreen: LoopComponent {
     /// Checks the credentials of requests with large bodies before the rest is buffered.
     private func screen() {
         for connection in http.takeLargeBodies() where unauthenticatedHead(on: connection) != nil {
-            // The token may have been created a moment ago through another node.
+            // Catch up with the leader before rejecting, because the token may have just been created through
+            // another node.
             core.step(.read(token: core.pending.insert(.largeBody(connection)), deadline: now + .seconds(5)))
         }
     }

@@ -1,6 +1,6 @@
 import Cryptography
-// A correct password is not hashed again for a minute, and wrong passwords are rate limited. Only a digest
-// with a per-process key is stored.
+// Caches correct passwords for a minute to avoid hashing them again, and rate limits wrong ones. The cache
+// stores only digests, keyed with a per-process secret.
 import Primitives
 import Store
 
@@ -31,7 +31,8 @@ struct PasswordCache {
     private let key = Crypto.random(32)
     private var verifiedUntil: [[UInt8]: Instant] = [:]
     private var failures: [Origin: Failures] = [:]
-    /// The checks in progress, by the ticket of the first request that sent the password.
+    /// The password checks in progress, keyed by the ticket (request identifier) of the first request that
+    /// sent the password.
     private var checks: [UInt64: Check] = [:]
     private var firstTickets: [[UInt8]: UInt64] = [:]
     /// The hash that is checked for an unknown user, so that the check takes as long as for a known one.
@@ -77,8 +78,8 @@ struct PasswordCache {
         return .new
     }
 
-    /// Ends a check that has finished or could not start, and returns the tickets of the requests that waited
-    /// for it.
+    /// Ends a password check that has finished or could not start. Returns the tickets that identify the
+    /// requests waiting for it.
     mutating func finishCheck(_ ticket: UInt64, isCorrect: Bool, at now: Instant) -> [UInt64] {
         guard let check = checks.removeValue(forKey: ticket) else { return [] }
         firstTickets[check.fingerprint] = nil

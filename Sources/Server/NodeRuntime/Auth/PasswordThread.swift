@@ -1,6 +1,6 @@
 import Cryptography
-// Passwords are hashed one at a time on a dedicated thread. Hashing is deliberately slow, and must delay a
-// client that guesses passwords, not the node.
+// Password hashing is deliberately slow. It runs on a dedicated thread, one password at a time, so that a
+// client that guesses passwords cannot stall the event loop.
 import Platform
 import Primitives
 import Store
@@ -45,7 +45,7 @@ struct PasswordLoop: ~Copyable {
             for job in batch {
                 guard let job else { return }
                 var result = Self.result(of: job, maxMemory: maxMemory)
-                // Rate limited, because any client can trigger the warning.
+                // Emit at most one warning per minute, because any client can trigger it.
                 if Clock.now() < quietUntil { result.warning = nil }
                 if result.warning != nil { quietUntil = Clock.now() + .seconds(60) }
                 reports.deliver(.password(result))

@@ -118,8 +118,8 @@ final class PermissionChecker: LoopComponent {
     /// The user that sent the request in flight on a connection; nil while authentication is off.
     func user(on handle: RequestHandle) -> String? { callers.resolvedPrincipal(on: handle)?.principal.user }
 
-    /// The caller with its current permissions; nil while authentication is off. An anonymous request from
-    /// before it was enabled has no permissions.
+    /// Returns an authorizer with the caller's current permissions; nil while authentication is off. An
+    /// anonymous request that began before authentication was enabled gets no permissions.
     func reader(on handle: RequestHandle) -> Authorizer? {
         guard core.node.replica.keyspace.access.isEnabled else { return nil }
         return authorizer(callers.resolvedPrincipal(on: handle)?.principal ?? Principal(user: ""))
@@ -130,17 +130,17 @@ final class PermissionChecker: LoopComponent {
         reader(on: handle)?.allows(permission) ?? true
     }
 
-    /// Returns the caller if the request is for a lease route. Such a route only checks that the caller has
-    /// permission for at least one lease.
+    /// Returns the caller if its request is for a lease route, or else nil. The route only requires
+    /// permission for some lease, so the specific lease still has to be checked.
     private func leaseCaller(on handle: RequestHandle) -> Caller? {
         callers[handle].flatMap {
             $0.requiredPermissions == [RequiredPermission(.acquire, .leases, .some)] ? $0 : nil
         }
     }
 
-    /// Returns why the node may not release a client's held lease with this command; nil if it may. The check
-    /// uses the permissions from the start of the request, so that a lease is still revoked when its holder's
-    /// token expires.
+    /// Returns why the caller may not end its lease with this command; nil if it may. Uses the permissions
+    /// from the start of the request, so that the lease can still be revoked after the caller's token has
+    /// expired.
     func denial(ofEnd command: CoordinationCommand, on handle: RequestHandle) -> AccessRejection? {
         guard case .act(let action) = command, let authorizer = leaseCaller(on: handle)?.resolved.authorizer
         else { return nil }
@@ -162,7 +162,7 @@ final class PermissionChecker: LoopComponent {
         if !callers.readiness.isConfirmed, core.node.replica.currentAsOf != nil {
             callers.readiness.confirm()
         }
-        // A failing node may have dropped its state.
+        // After a fatal error the node may have discarded its state, including its users.
         return callers.readiness.isConfirmed && environment.failure == nil
     }
 

@@ -102,7 +102,7 @@ struct RateLimiter {
         on connection: ConnectionID, _ number: Int, _ account: HTTPServer.Account, size: Int, isCounted: Bool,
         _ limits: RateLimits, at now: Instant
     ) -> LimitExceeded? {
-        // Removed from the dictionary to avoid copying its sets.
+        // Take the entry out of the dictionary while changing it, to avoid a copy-on-write of its sets.
         guard var usage = usageByAccount.removeValue(forKey: number) else { return nil }
         defer { usageByAccount[number] = usage }
         usage.watches.remove(connection)
@@ -139,7 +139,8 @@ struct RateLimiter {
     ) -> LimitExceeded? {
         guard var usage = usageByAccount.removeValue(forKey: number) else { return nil }
         defer { usageByAccount[number] = usage }
-        // A request that waited and now streams no longer counts as a waiter.
+        // A long poll that has become a stream counts against the watch limit, and no longer against the
+        // waiter limit.
         if kind == .watch { usage.waiters.remove(connection) }
         let (name, maxClients) =
             kind == .watch ? ("watches", limits.watches) : ("waiters", limits.waiters)

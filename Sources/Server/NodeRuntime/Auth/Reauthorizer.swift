@@ -8,8 +8,8 @@ import Store
 import WatchProtocol
 import Watches
 
-/// Checks every open request again when users, permissions or tokens change. It iterates over all requests
-/// rather than over known long-lived kinds, so new kinds are covered too.
+/// Reauthorizes open requests when users, permissions or tokens change. It checks every open request, not
+/// just known long-lived kinds, so that no kind can be missed.
 final class Reauthorizer: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -63,8 +63,8 @@ final class Reauthorizer: LoopComponent {
         callers.version != core.node.replica.keyspace.access.version || callers.nextExpiry <= now
     }
 
-    /// Repeats the check at the end of the event loop iteration. The first pass runs before responses are
-    /// sent, and since then writes may have started to wait or to hold a lease.
+    /// Reauthorizes the open requests a second time, at the end of the event loop iteration. Since the first
+    /// pass, more writes may have started to wait or to keep a lease alive.
     private func finishPass() {
         (callers.version, callers.nextExpiry) = (core.node.replica.keyspace.access.version, .never)
         reauthorize()
@@ -163,7 +163,7 @@ final class Reauthorizer: LoopComponent {
             let line = responder.api.lastLine(problem, format, context: core.responseContext())
             transport.endStream(handle, line)
         } else {
-            // The client must not mistake a partial body for a complete one.
+            // Close the connection, so that the client does not mistake the partial body for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
         }

@@ -3,10 +3,10 @@ import Cryptography
 import Platform
 import Store
 
-/// Grants administrator access to any process that can read the node's data directory, for as long as the
-/// node runs. Such a process can read the whole state anyway, and this prevents a permanent lockout.
+/// A token that prevents a permanent lockout. While the node runs, it grants administrator access to any
+/// process that can read the data directory, which could read the whole state anyway.
 struct RecoveryToken: Sendable {
-    /// No user token has this ID.
+    /// The recovery token's ID. No user's token has this ID.
     static let id = "machine"
 
     private let digest: [UInt8]

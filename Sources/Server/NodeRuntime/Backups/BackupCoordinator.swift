@@ -34,8 +34,8 @@ final class BackupCoordinator: LoopComponent {
         self.diskQueue = diskQueue
         self.backupQueue = backupQueue
         self.reasonNotCurrent = reasonNotCurrent
-        // After a restart, back up immediately, before compaction drops entries that no incremental file has.
-        // A new cluster waits briefly, so that it can commit its history ID first.
+        // After a restart, back up immediately, before compaction drops log entries that are not backed up
+        // yet. A new cluster waits briefly, so that it can first commit its history ID (its random identity).
         let delay: Instant.TimeAmount = core.node.replica.keyspace.historyID == nil ? .seconds(10) : .zero
         schedule = environment.configuration.scheduledBackups.map {
             BackupScheduler(plan: $0, next: environment.startedAt + min($0.interval, delay))
@@ -170,8 +170,8 @@ final class BackupCoordinator: LoopComponent {
         clock.due = now + min(BackupScheduler.retryDelay, clock.plan.interval)
     }
 
-    /// Starts incremental backups when a full backup begins. If the log still has the entries that follow the
-    /// last one copied before the node started, copying resumes there.
+    /// Starts incremental backups when a full backup begins. `copied` is the last entry backed up before this
+    /// node started; copying resumes after it if the log still has the entries.
     private func beginIncremental(after base: BackupBase, copied: LogIndex?) {
         guard incremental == nil else { return }
         var clock = IncrementalScheduler(after: base.id, at: now)
@@ -185,7 +185,7 @@ final class BackupCoordinator: LoopComponent {
     private func advanceIncremental() {
         guard let next = incremental?.next, next <= now, var clock = incremental, let full = schedule
         else { return }
-        // Incremental files are useless without a full backup.
+        // Incremental files can only be restored on top of a full backup, so stop if there is none.
         guard full.base != nil else { return stopIncremental() }
         defer { incremental = clock }
         let lag = core.node.replica.raft.isReady ? 0 : core.lagMilliseconds
@@ -208,7 +208,8 @@ final class BackupCoordinator: LoopComponent {
         guard let base = full.base else { return stopIncremental() }
         var entries = entries[...]
         if entries.first?.index != clock.unread {
-            // The entries gathered before the log was compacted are still written.
+            // The log was compacted past the next entry to read. Write the entries gathered so far, or skip
+            // ahead if there are none.
             guard !clock.gathered.isEmpty else {
                 return skipIncremental(after: clock.last, "the log was compacted")
             }
@@ -226,7 +227,8 @@ final class BackupCoordinator: LoopComponent {
             incremental = clock
             return
         }
-        // Later entries may have the same timestamp as the last one.
+        // The file is complete only up to 1 ms before its last entry's timestamp, because later entries may
+        // have the same timestamp.
         let lastTime = clock.gathered.reversed().lazy.compactMap(\.commandTime).first
         var until = WallTime(milliseconds: (lastTime ?? base.id.time).milliseconds - 1)
         if isComplete, let time = target.time { until = max(until, time) }
@@ -263,7 +265,8 @@ final class BackupCoordinator: LoopComponent {
         incremental = clock
     }
 
-    /// Skips the entries after `last`, so that only a full backup contains their effects.
+    /// Leaves the log entries after `last` out of the incremental files. Only a full backup will contain
+    /// their effects.
     private func skipIncremental(after last: LogIndex, _ reason: String) {
         guard var full = schedule else { return }
         report(

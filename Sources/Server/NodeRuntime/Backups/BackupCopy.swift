@@ -13,7 +13,8 @@ struct BackupJob: Sendable {
     let owner: BackupOwner
     /// The time at which the backup became due.
     let time: WallTime
-    /// Unfinished incremental files from this time on may still be in progress.
+    /// Partial incremental files dated at or after this time may still be being written, and must not be
+    /// deleted.
     let changesSince: WallTime
 }
 
@@ -45,7 +46,8 @@ struct BackupCopy: ~Copyable {
         do {
             present = try destination.list().compactMap { BackupFileName($0) }
         } catch let error as S3Error where error.code == "AccessDenied" {
-            // Write-only credentials are still enough for backups.
+            // The credentials may allow writing but not listing. The backup can proceed; only retention
+            // fails.
             retentionFailure = error.description
         }
         destination.restrictPermissions()
@@ -71,7 +73,8 @@ struct BackupCopy: ~Copyable {
     }
 
     private func base() throws -> BackupBase {
-        // The first block holds the header. The read is too short to include the next block.
+        // Read only the snapshot's first block, which holds the header. 32 KiB is too short to include the
+        // whole second block.
         var reader = Store.CheckpointReader()
         try reader.receive(try source.read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }
@@ -93,8 +96,8 @@ struct BackupCopy: ~Copyable {
         }
     }
 
-    /// Retention runs only after a successful backup, so a full destination would stay full. This deletes
-    /// files outside the retention period first, but only if the backup then fits.
+    /// Deletes expired files before a backup, if that frees enough space for it. Retention otherwise runs
+    /// only after a successful backup, so a full destination would stay full.
     private func freeSpace(in destination: any BackupDestination, among ownFiles: inout [BackupFileName])
         throws
     {
@@ -120,7 +123,8 @@ struct BackupCopy: ~Copyable {
             do {
                 try destination.remove(file.text)
             } catch let error as S3Error where error.status == 0 || error.isTransient {
-                // Each further request would also exhaust its retries and delay the next backup.
+                // The S3 server is unavailable. Stop, because each further deletion would exhaust its retries
+                // and delay the next backup.
                 return failures.first ?? error.description
             } catch { failures.append("\(error)") }
         }
@@ -132,7 +136,8 @@ extension BackupJob {
     /// Whether an unfinished file with this name will never be completed, and this node may delete it.
     func isAbandoned(_ file: BackupFileName) -> Bool {
         if owner.owns(file) { return file.isFull || file.time < changesSince }
-        // An untagged file may belong to another cluster, so it must be too old to be in progress.
+        // A file name without an owner tag may belong to another cluster's node of the same name. Delete such
+        // a partial file only after an hour.
         return file.tag == nil && file.node == owner.node
             && time.milliseconds - file.time.milliseconds > 3_600_000
     }

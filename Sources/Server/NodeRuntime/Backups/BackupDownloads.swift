@@ -24,8 +24,8 @@ struct BackupDownload {
     var isReading = false
 }
 
-/// Lists backups and sends them to clients, as fast as they read. A backup is a checkpoint that the node
-/// writes anyway.
+/// Lists backups and streams them to clients at the pace at which each client reads. The backups are the
+/// node's regular checkpoints (state snapshots).
 final class BackupDownloads: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -145,7 +145,7 @@ final class BackupDownloads: LoopComponent {
             guard download.remaining != nil else {
                 return responder.reject(handle, .snapshotNotFound, traits)
             }
-            // The client must not mistake a partial file for a complete one.
+            // Close the connection, so that the client does not mistake the partial file for a complete one.
             transport.close(handle)
             responder.notifyClosed(handle)
         }

@@ -2,9 +2,11 @@
 import API
 import Primitives
 
-/// `TIME.TAG.INDEX-TERM.NODE.parley` or `TIME.TAG.FIRST-LAST.NODE.changes`.
+/// A backup's file name: `TIME.TAG.INDEX-TERM.NODE.parley` (full) or `TIME.TAG.FIRST-LAST.NODE.changes`
+/// (incremental).
 ///
-/// Earlier releases wrote no tag. They do not recognise names with one, so they never delete those files.
+/// TAG identifies the owner. Earlier releases wrote no tag and do not recognise tagged names, so they never
+/// delete those files.
 struct BackupFileName: Equatable, Sendable {
     enum Content: Equatable, Sendable {
         /// The full state after this log entry.
@@ -15,7 +17,7 @@ struct BackupFileName: Equatable, Sendable {
 
     /// The timestamp in the name, rounded down to whole seconds.
     let time: WallTime
-    /// See ``BackupOwner/tag``; nil in the names of earlier releases.
+    /// Identifies the file's owner (see ``BackupOwner/tag``); nil in file names written by earlier releases.
     let tag: UInt64?
     let content: Content
     let node: String

@@ -3,16 +3,16 @@ import Cryptography
 import Platform
 import Primitives
 
-/// The node that writes backups. Cluster and node names are not unique, so ownership is based on random
-/// numbers.
+/// The identity of the node that writes backups. Cluster and node names are not unique, so file ownership
+/// also depends on random IDs.
 struct BackupOwner: Sendable {
     let node: String
     /// The random ID of the node's data directory.
     let writer: UInt64
     let history: HistoryID?
 
-    /// The tag in this node's backup file names. It is the cluster's history ID if there is one, so that a
-    /// node still owns its files after losing its disk.
+    /// The owner tag in this node's backup file names. It is the history ID (the cluster's random identity)
+    /// if there is one, so that a node still owns its files after losing its disk.
     var tag: UInt64 { history?.rawValue ?? writer }
 
     func owns(_ file: BackupFileName) -> Bool { file.node == node && (file.tag == tag || file.tag == writer) }
@@ -23,11 +23,10 @@ struct BackupOwner: Sendable {
 }
 
 extension BackupOwner {
-    /// Returns the ID of a data directory, derived from its file `backup-id`, which is created if it is
-    /// missing.
+    /// Returns the random ID of a data directory, derived from its `backup-id` file (created if missing).
     ///
-    /// The log's salt is hashed in, so the ID changes if the file outlives the directory's data. If the file
-    /// can't be written, the ID lasts only for this process; at worst, retention then deletes too few files.
+    /// The ID also depends on the write-ahead log's salt, so it changes if the log is recreated. If the file
+    /// can't be written, the ID lasts only for this process, and retention may delete too few files.
     static func writer(of directory: String, salt: UInt32) -> UInt64 {
         let path = "\(directory)/backup-id"
         var secret = (try? Files.open(path, .read).read(at: 0, count: 16)) ?? []

@@ -1,9 +1,11 @@
 // Decides which of a node's own backup files may be deleted.
 import Primitives
 
-/// Keeps the newest `count` backups, and all that are needed to restore any instant of the last `span`.
+/// The retention policy: keep the newest `count` backups, and all files needed to restore to any time within
+/// the last `span`.
 ///
-/// The count alone is not enough: restarts and gaps in the incremental files cause extra backups.
+/// A count alone could cover too short a period, because restarts and gaps in the incremental files cause
+/// extra backups.
 struct BackupRetention: Sendable {
     var count: Int
     /// The period that must remain restorable, in milliseconds.
@@ -17,7 +19,7 @@ struct BackupRetention: Sendable {
 
     /// Returns the expired files, oldest first, each backup before the incremental files that follow it.
     func expired(_ files: [BackupFileName], at now: WallTime) -> [BackupFileName] {
-        // Files from the future, after the clock was set back, are neither counted nor deleted.
+        // Files dated in the future (the clock was set back) are neither counted nor deleted.
         let files = files.filter { $0.time <= now }
         let backups = files.filter(\.isFull).sorted { ($0.time, $0.last) > ($1.time, $1.last) }
         let start = WallTime(milliseconds: now.milliseconds - span)

@@ -38,7 +38,8 @@ struct BackupReport: Sendable {
 
 /// The backup thread and its state.
 struct BackupLoop: ~Copyable {
-    /// An open backup can be read to the end even after newer ones have replaced it.
+    /// A backup that is being downloaded. Its open file stays readable even after newer backups have replaced
+    /// it.
     private final class OpenBackup {
         let file: WAL.CheckpointReader<PosixDisk>
         init(_ file: consuming WAL.CheckpointReader<PosixDisk>) { self.file = file }
@@ -129,7 +130,8 @@ struct BackupLoop: ~Copyable {
     private static func info(
         of file: borrowing WAL.CheckpointReader<PosixDisk>, checksum: UInt32?
     ) throws -> BackupInfo {
-        // The first block holds the header. The read is too short to include the next block.
+        // Read only the snapshot's first block, which holds the header. 32 KiB is too short to include the
+        // whole second block.
         var reader = Store.CheckpointReader()
         try reader.receive(try file.read(at: 0, count: 32 << 10))
         guard let header = reader.header else { throw CheckpointError.truncated }

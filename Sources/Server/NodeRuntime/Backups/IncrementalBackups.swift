@@ -42,7 +42,7 @@ struct IncrementalCopy: ~Copyable {
 
 /// The progress of incremental backups since the last full backup.
 struct IncrementalScheduler {
-    /// The token of the log reads for incremental files. No request uses it.
+    /// The ID that marks log reads made for incremental backups. No client request uses this value.
     static let token = UInt64.max - 1
     /// An incremental file is written as soon as the gathered entries reach this many bytes.
     static let maxBytes = 8 << 20
@@ -53,7 +53,8 @@ struct IncrementalScheduler {
     var link: IncrementalFile.PreviousEntry?
     /// When the next file is due; `.never` while one is in progress.
     var next: Instant
-    /// The last log index to include in the next file, and the time at which that index was the commit index.
+    /// The last log index to include in the next file, and the time at which it was known to be the commit
+    /// index.
     var target: (index: LogIndex, time: WallTime?)?
     var gathered: [Entry] = []
     var bytes = 0
@@ -63,11 +64,11 @@ struct IncrementalScheduler {
     var writingLink: IncrementalFile.PreviousEntry?
     /// Whether the next file should be written immediately.
     var isUrgent = false
-    /// Whether a full backup succeeded while incremental files were failing. The pending entries may then be
-    /// skipped, because the destination may never have space for them.
+    /// Whether a full backup succeeded while incremental files could not be written. If so, the pending log
+    /// entries may be skipped, because the destination may never have space for them.
     var maySkip = false
 
-    /// Continues after a full backup.
+    /// Starts incremental backups after the full backup `base`.
     init(after base: BaseID, at now: Instant) {
         (last, next) = (base.position.index, now)
         link = IncrementalFile.PreviousEntry(term: base.position.term, fingerprint: nil)
@@ -76,8 +77,8 @@ struct IncrementalScheduler {
     /// The first entry that has not been read.
     var unread: LogIndex { link == nil ? last : (gathered.last?.index ?? last).next }
 
-    /// Schedules an incremental file immediately. Under load, the next snapshot would compact the uncopied
-    /// entries before the next regular copy.
+    /// Schedules an incremental file immediately after a log compaction. Under load, the next compaction
+    /// could otherwise drop entries before they are backed up.
     mutating func logWasCompacted(at now: Instant) {
         if next == .never { isUrgent = true } else { next = now }
     }

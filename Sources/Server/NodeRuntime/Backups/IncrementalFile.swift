@@ -1,5 +1,5 @@
-// The format of an incremental backup file: committed log entries, and header fields that identify the
-// cluster history (one bootstrap or restore) that they belong to.
+// The format of an incremental backup file: committed log entries, and a header that identifies the cluster
+// that wrote them.
 import Consensus
 import Primitives
 import Store
@@ -29,12 +29,12 @@ struct IncrementalFile {
         let fingerprint: UInt32?
     }
 
-    /// The source of the entries.
+    /// Identifies the node, cluster and full backup that the file's entries belong to.
     struct Origin: Equatable, Sendable {
-        /// See ``BackupOwner/writer``.
+        /// The random ID of the data directory that wrote the file. See ``BackupOwner/writer``.
         let writer: UInt64
         let history: HistoryID?
-        /// The writer's newest full backup.
+        /// The newest full backup of the node that wrote the file.
         let base: BaseID
         let previous: PreviousEntry
     }
@@ -44,7 +44,7 @@ struct IncrementalFile {
         static let maxBytes = 256
 
         let cluster: ClusterID
-        /// No further entries were committed up to this time.
+        /// The file reaches up to this time: no entry after its last one was committed before then.
         let until: WallTime
         /// The source of the entries; nil in format 1, which earlier releases wrote.
         let origin: Origin?

@@ -1,4 +1,4 @@
-// Rolls a backup forward to a later time, using the incremental files of the same cluster history.
+// Rolls a full backup forward to a later time, by replaying incremental files from the same cluster.
 import Consensus
 import Primitives
 import Store
@@ -22,9 +22,9 @@ extension LoadedBackup {
 
 /// Selects and applies the incremental files that follow a backup.
 ///
-/// A directory may hold the files of several clusters, nodes and restores, with the same log indexes. A file
-/// is used only if its history ID or writer ID links it to the backup, and if it agrees with every entry that
-/// is known so far.
+/// A directory may hold files of several clusters, nodes and restores, with overlapping log indexes. A file
+/// is used only if its history ID (the cluster's random identity) or its data directory's ID links it to the
+/// backup, and it agrees with every entry known so far.
 struct IncrementalReplay {
     private struct Candidate {
         let name: BackupFileName
@@ -48,10 +48,11 @@ struct IncrementalReplay {
     private var completeUntil: WallTime
     private var hasPassedInstant = false
     private var damaged: [BackupFileName] = []
-    /// The number of files that were skipped because they belong to another cluster history (another
-    /// bootstrap or restore).
+    /// The number of files that were skipped because they come from another cluster, or from another restore
+    /// of this one.
     private var foreignFileCount = 0
-    /// The revisions of the full backups of earlier releases.
+    /// The full backups written by earlier releases (whose file names have no owner tag), each with its
+    /// revision.
     private var untaggedBackups: [(name: BackupFileName, revision: Revision)] = []
 
     init(
@@ -67,7 +68,7 @@ struct IncrementalReplay {
         while let next = pending.firstIndex(where: { $0.name.first <= keyspace.appliedIndex.rawValue + 1 }) {
             let name = pending.remove(at: next).name
             guard let file = try load(name) else {
-                // Another node's file may have the same entries.
+                // Skip the damaged file, because another node's file may have the same entries.
                 damaged.append(name)
                 continue
             }
@@ -105,7 +106,7 @@ struct IncrementalReplay {
 
     // MARK: Choosing files
 
-    /// Returns the files that are tied to the backup, in the order in which they were written.
+    /// Returns the incremental files that may continue the backup, in the order in which they were written.
     private mutating func candidates() throws -> [Candidate] {
         let names = try PosixDisk().list(directory).compactMap { BackupFileName($0) }
         var all: [Candidate] = []
@@ -129,18 +130,18 @@ struct IncrementalReplay {
             $0.header.cluster != cluster
                 || $0.header.until.milliseconds < base.time.milliseconds - Self.clockSkew
         }
-        // Select files by the backup's history ID. If the backup has none, use the tag in its file name, or
-        // else match files by their contents.
+        // Select files by the backup's history ID (the cluster's random identity). If the backup has none,
+        // use the owner tag in its file name, or else match files by their contents.
         let tag = history?.rawValue ?? baseName?.tag
         var tags = Set(tag.map { [$0] } ?? all.filter(isTiedByContents).compactMap(\.header.origin?.writer))
-        // If the cluster got its history ID only after this backup, other nodes' files with that ID can
-        // continue the backup too.
+        // The cluster may have got its history ID (its random identity) only after this backup. Accept other
+        // nodes' files with that ID too.
         let origins = all.compactMap(\.header.origin)
         if history == nil {
             tags.formUnion(origins.filter { tags.contains($0.writer) }.compactMap(\.history?.rawValue))
         }
-        // A file whose last entry is the backup's last entry has nothing to replay. It was needed only to
-        // identify the backup's writer.
+        // Drop files with no entries after the backup. They were needed only to identify the node that wrote
+        // the backup.
         all = all.filter(hasLaterEntries)
         all.removeAll { candidate in
             guard let origin = candidate.header.origin else { return !tags.isEmpty }
@@ -204,8 +205,9 @@ struct IncrementalReplay {
         )
     }
 
-    /// Whether the file was written after a restore. Files of earlier releases have no history ID, so a
-    /// restore is detected by a jump in the revisions of their full backups.
+    /// Whether the file was written after the cluster was restored. Files of earlier releases carry no
+    /// history ID (the cluster's random identity), so a restore is detected by a jump in the revisions of the
+    /// full backups.
     private func isAfterRestore(_ name: BackupFileName, _ keyspace: Keyspace) -> Bool {
         guard
             let own = untaggedBackups.last(where: { $0.name.node == name.node && $0.name.time <= name.time })

@@ -33,8 +33,8 @@ public func joiningKey(in directory: String) throws(StartError) -> String {
     }
 }
 
-/// Creates the data directory of a newly added member from a backup taken after it was added. A member that
-/// may have had a disk before starts without a vote. Returns the number of keys.
+/// Creates the data directory of a newly added member from a backup taken after it was added, and returns the
+/// number of keys. Pass `hasVote: false` if the member may have lost an earlier disk.
 public func joinCluster(
     _ configuration: NodeConfiguration, as id: UInt64, with backup: String, hasVote: Bool = true,
     progress: BackupProgressHandler

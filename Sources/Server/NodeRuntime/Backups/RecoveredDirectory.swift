@@ -41,8 +41,8 @@ public struct RecoveredDirectory: Sendable {
                     "the state in \(path) has diverged from the majority's: leave this directory out, "
                         + "or delete its file 'diverged' if no better directory is left")
             }
-            // With no initial voters, the replay yields only a configuration that the directory itself
-            // records.
+            // Pass no initial voters, so that any Raft configuration found by the replay comes from the
+            // directory itself.
             var settings = RestoreSettings(
                 dataDirectory: path, nodeName: identity.nodeName, cluster: identity.cluster, voters: [],
                 options: Raft.Options(id: identity.node))
@@ -59,7 +59,7 @@ public struct RecoveredDirectory: Sendable {
             if !replica.configuration.voters.isEmpty {
                 evidence.configuration = replica.configuration
             } else if state.memberList.version == 1 {
-                // The first version of the list holds the voters of the bootstrap.
+                // Version 1 of the member list holds exactly the voters that bootstrapped the cluster.
                 evidence.configuration = Configuration(voters: state.memberList.all.map(\.id))
             }
             if voterState?.hasVote == false {

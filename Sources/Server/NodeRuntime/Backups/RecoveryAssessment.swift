@@ -4,10 +4,10 @@ import WAL
 
 /// Determines whether the surviving data directories of a cluster contain all of its acknowledged writes.
 ///
-/// The most advanced log holds every acknowledged write if every quorum of that log's last configuration
-/// includes a voter whose intact directory is present. Committing a later configuration would have needed one
-/// of those quorums, so that log would contain it. The previous configuration is covered too: its voters are
-/// either the same, or the outgoing voters of the joint configuration.
+/// Take the most advanced log and its last configuration. If every quorum of that configuration includes a
+/// voter whose directory survived intact, this log holds every acknowledged write. No later configuration was
+/// committed, because a survivor would have it. The previous configuration is covered too: its voters are the
+/// same, or are the outgoing voters of the joint configuration.
 public struct RecoveryAssessment: Sendable {
     /// The index of the most advanced directory in the list.
     public let best: Int
@@ -71,8 +71,8 @@ public struct RecoveryAssessment: Sendable {
         if own.history == nil, all.contains(where: { $0.history != nil }) {
             return "it has no history identifier, so it may come from another bootstrap or restore"
         }
-        // If a directory without a history ID is ahead of one that has an ID, the two can't come from the
-        // same bootstrap or restore.
+        // One directory has a history ID (the cluster's random identity), but a more advanced one has none.
+        // The two can't come from the same bootstrap or restore.
         if all.contains(where: { $0.history == nil && own.history != nil && $0.isAhead(of: own) }) {
             return "a directory that may come from another bootstrap or restore has a more advanced log"
         }

@@ -30,7 +30,7 @@ final class S3Bucket: BackupDestination {
 
     private let settings: S3BucketSettings
     private let client: S3Client
-    /// The address at which a listing has succeeded.
+    /// The bucket URL and key prefix with which a listing has succeeded; nil until then.
     private var address: S3Location.Address?
 
     init(_ settings: S3BucketSettings) {
@@ -52,8 +52,8 @@ final class S3Bucket: BackupDestination {
         do throws(S3Error) {
             return try list(startingWith: start, at: first)
         } catch {
-            // A virtual-hosted endpoint treats a path-style listing as a request for an object, which may be
-            // forbidden.
+            // The bucket name may be in the host name rather than the path. Such an endpoint takes a
+            // path-style listing for an object request, and may deny it.
             let mayBeOtherStyle =
                 first.bucketURL.hasSuffix("/")
                 ? (300..<500).contains(error.status)
@@ -78,7 +78,8 @@ final class S3Bucket: BackupDestination {
         return names
     }
 
-    /// `markers` maps the response's pagination elements to their query parameters.
+    /// Calls `body` for each page of a listing. `markers` maps each XML element that points to the next page
+    /// to the query parameter that requests it.
     private func forEachPage(
         of request: inout S3Client.Request, markers: [String: String], _ body: (S3Document) -> Void
     ) throws(S3Error) {
@@ -202,7 +203,7 @@ final class S3Bucket: BackupDestination {
             failure = S3Error(
                 description: "the S3 server did not confirm the upload (CompleteMultipartUpload)")
         } catch { failure = error }
-        // An attempt whose response was lost or cut short may have succeeded.
+        // The upload may have completed even though its response was lost, so check whether the file exists.
         guard (try? list(startingWith: upload.name))?.contains(upload.name) == true else { throw failure }
     }
 

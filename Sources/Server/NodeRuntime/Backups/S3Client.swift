@@ -13,7 +13,8 @@ struct S3Error: Error, CustomStringConvertible {
     let description: String
     var retryAfter: Instant.TimeAmount?
 
-    /// Whether the store is throttling or has failed. It may report that in the body of a 200 response.
+    /// Whether the S3 server is throttling or has failed, so that a retry may succeed. S3 can report such an
+    /// error in the body of a 200 response.
     var isTransient: Bool {
         [200, 408, 429].contains(status) || status >= 500 && status != 501
             || ["RequestTimeout", "SlowDown", "BadDigest", "OperationAborted"].contains(code)

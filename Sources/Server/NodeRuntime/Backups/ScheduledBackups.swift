@@ -13,7 +13,7 @@ import Telemetry
 public struct ScheduledBackups: Sendable {
     /// The directory or URL, as the operator gave it.
     let destination: String
-    /// Nil if the destination is a directory.
+    /// The S3 bucket's settings; nil if the destination is a directory.
     private let bucket: S3BucketSettings?
     /// The time between full backups.
     let interval: Instant.TimeAmount
@@ -37,7 +37,7 @@ public struct ScheduledBackups: Sendable {
         do throws(BackupError) {
             bucket = try S3BucketSettings(destination, variables: variables)
         } catch {
-            // The URL is omitted because it may contain a password.
+            // The message omits the URL, which may contain a password.
             throw .usage("--backup-to: \(error)")
         }
     }
@@ -66,7 +66,8 @@ enum BackupProgress: Sendable {
     /// The backup has started and the destination was listed. `copied` is the last log entry in this node's
     /// incremental files; `isFirst` means that the destination has no full backup of this node.
     case began(BackupBase, copied: LogIndex?, isFirst: Bool)
-    /// The backup was written. `untagged` counts the files of earlier releases with this node's name.
+    /// The backup was written. `untagged` counts the files that earlier releases wrote under this node's
+    /// name, without an owner tag.
     case finished(BackupBase, retentionFailure: String?, untagged: Int)
 }
 
@@ -79,7 +80,7 @@ struct BackupScheduler {
     static let gracePeriod = Instant.TimeAmount.seconds(5)
 
     let plan: ScheduledBackups
-    /// See ``BackupOwner/writer``; set before the node runs.
+    /// The random ID of this node's data directory (see ``BackupOwner/writer``). Set before the node runs.
     var writer: UInt64 = 0
     /// When the node next checks whether it is up to date and whether a backup is due.
     var next: Instant
@@ -89,7 +90,8 @@ struct BackupScheduler {
     /// The log index that the due backup must include; nil until a backup is due.
     var requiredIndex: LogIndex?
     var isCopying = false
-    /// The newest backup that is written or being written; nil after a failure that leaves none.
+    /// The newest full backup that is complete or in progress; nil if there is none, for example after a
+    /// failure.
     var base: BackupBase?
     /// The newest backup that this process has completed.
     var written: BackupBase?

@@ -2,9 +2,10 @@ import HTTP
 import HTTPServer
 import Primitives
 
-/// Carries responses to clients, by request. Calls with the handle of a finished request have no effect.
+/// Sends responses to clients, addressed by request handle. Calls with the handle of a finished request have
+/// no effect.
 ///
-/// The methods of `HTTPServer` with the same names document the details.
+/// For details, see the `HTTPServer` methods of the same names.
 protocol ClientTransport: AnyObject {
     func respond(to handle: RequestHandle, _ response: Response)
     /// Returns false if the client is gone.
@@ -12,7 +13,8 @@ protocol ClientTransport: AnyObject {
     /// Returns false if the client is gone or too much output is buffered for it.
     func write(_ handle: RequestHandle, _ bytes: [UInt8]) -> Bool
     func endStream(_ handle: RequestHandle, _ last: [UInt8])
-    /// Aborts the response. The close hooks do not run: see ``Responder/notifyClosed(_:)``.
+    /// Aborts the response. The components' cleanup hooks do not run unless the caller also calls
+    /// ``Responder/notifyClosed(_:)``.
     func close(_ handle: RequestHandle)
 
     /// Whether the client still waits for the response, or for the rest of it.
@@ -42,7 +44,7 @@ extension ClientTransport {
     func watch(_ handle: RequestHandle) { watch(handle, true) }
 }
 
-/// Counts connections and bytes by account, for rate limits.
+/// Counts connections and bytes per account (one client's usage counters), for rate limiting.
 protocol ConnectionAccounting: AnyObject {
     var accounts: [HTTPServer.Account] { get }
     func connection(of handle: RequestHandle) -> ConnectionID?

@@ -17,7 +17,7 @@ final class HTTPTransport: EnvironmentAccess {
     private var inbound: [Inbound]
     private var handles = RequestHandleTable()
 
-    /// `inbound` holds what arrived before the loop started.
+    /// `inbound` holds the requests that arrived before the event loop started.
     init(environment: NodeEnvironment, server: consuming HTTPServer, inbound: [Inbound]) {
         self.environment = environment
         self.server = server
@@ -32,7 +32,7 @@ final class HTTPTransport: EnvironmentAccess {
         inbound.isEmpty ? server.deadline : .zero
     }
 
-    /// Handles a poller event. Returns false if it is not the server's.
+    /// Handles a poller event. Returns false if the event does not belong to the HTTP server.
     func handle(_ event: Poller.Ready, on poller: borrowing Poller) -> Bool {
         guard server.owns(event.token) else { return false }
         server.handle(event, at: now, on: poller, into: &inbound)

@@ -58,7 +58,8 @@ struct RequestHandleTable {
         entry(of: handle).flatMap { $0.isOpen ? $0.connection : nil }
     }
 
-    /// The connection of a request, until the next request in its slot begins.
+    /// Returns a request's connection, even after the response is complete; nil once the next request has
+    /// begun in that connection slot.
     func connection(of handle: RequestHandle) -> ConnectionID? { entry(of: handle)?.connection }
 
     func latestHandle(on connection: ConnectionID) -> RequestHandle? {

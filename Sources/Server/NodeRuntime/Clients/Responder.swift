@@ -94,7 +94,8 @@ final class Responder: LoopComponent {
         requestID: RequestID? = nil, lag: Int64? = nil, explanation: ResponseContext.Explanation? = nil,
         isExpected: Bool = false
     ) {
-        // "No leader" in response to a query for the leader is not counted as a rejection.
+        // Expected errors, such as "no leader" in response to a query for the leader, do not count as
+        // rejections in `parley doctor`.
         if !isExpected { doctor.recordRejection(code, at: now) }
         var context = core.responseContext()
         context.requestID = requestID

@@ -8,7 +8,7 @@ import Replication
 import Store
 import WAL
 
-/// Sends long bodies in parts, and keeps unsent responses within their share of memory.
+/// Sends large response bodies in chunks, and limits the memory that unsent responses use.
 final class ResponseBuffers: LoopComponent {
     let environment: NodeEnvironment
     private let transport: any ClientTransport
@@ -35,12 +35,12 @@ final class ResponseBuffers: LoopComponent {
     /// The memory of responses that clients have not read yet.
     var byteCount: Int { bodies.values.reduce(transport.bufferedOutput) { $0 + $1.byteCount } }
 
-    /// Whether there is memory to render output that could also wait. The last quarter of the limit is
-    /// reserved for responses that cannot wait and would otherwise be rejected.
+    /// Whether there is memory for output that could be postponed. The last quarter of the limit is reserved
+    /// for responses that cannot be postponed and would otherwise be rejected.
     var hasSpareMemory: Bool { fits(limit / 4 * 3) }
 
     private func fits(_ limit: Int) -> Bool {
-        // The first test avoids summing over all large bodies.
+        // Test `bufferedOutput` first because it is cheap; `byteCount` sums over all large bodies.
         transport.bufferedOutput < limit && byteCount < limit
     }
 
@@ -62,7 +62,8 @@ final class ResponseBuffers: LoopComponent {
                 continue
             }
             if transport.write(handle, part) { continue }
-            // A single large value may not fit beside the data that is already queued.
+            // The chunk did not fit beside the data already queued, which can happen with a large value. Keep
+            // it for a later attempt.
             if transport.isWaiting(handle) {
                 bodies[handle]?.putBack(part)
             } else {

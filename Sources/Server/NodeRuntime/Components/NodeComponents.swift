@@ -1,7 +1,7 @@
-/// Builds all components, layer by layer, and registers them.
+/// Builds the node's components, layer by layer, and registers them with the event loop.
 ///
-/// A component retains only components of earlier layers. The few calls in the other direction go through
-/// closures that capture `unowned`, so everything is released with the loop.
+/// A component retains only components of earlier layers. Calls to later layers go through closures that
+/// capture `unowned`, so there are no retain cycles.
 struct NodeComponents {
     let services: RequestServices
     let hostedReplica: HostedReplica
@@ -103,8 +103,8 @@ struct NodeComponents {
             cluster.discovery, replica.membershipWaits, shutdown, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper,
-            // These components must come after the lease holds, because releasing a hold checks the caller's
-            // permissions.
+            // These come after the component that releases a disconnected client's lease, because that
+            // release still needs the caller's permissions.
             services.tracer, services.permissions, cluster.peerConnections,
         ]
     }

@@ -4,8 +4,8 @@ import Platform
 import Primitives
 import Watches
 
-/// Wires what operators rely on: resource limits, consistency checks, status, backups, diagnostics, faults
-/// and metrics.
+/// Wires the operational components: resource limits, consistency checks, status, backups, diagnostics,
+/// faults and metrics.
 struct OperationsComponents {
     let diskSpace: DiskSpaceMonitor
     let resources: ResourceLimitEnforcer

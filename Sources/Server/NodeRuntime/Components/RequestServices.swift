@@ -1,8 +1,8 @@
 import API
 
-/// The lowest layer of components: the tables that several of them share, and the path of a response.
+/// The lowest layer of components: the shared tables, and the components that send responses.
 ///
-/// Only the wiring code sees this bundle. Each component receives just the members that it uses.
+/// Only the wiring code sees this struct. Each component receives just the members that it uses.
 struct RequestServices {
     let environment: NodeEnvironment
     let core: ReplicaCore
@@ -14,7 +14,7 @@ struct RequestServices {
     let callers = Callers()
     /// Requests that wait for an event.
     let waiters = Waiters()
-    /// All other open streams.
+    /// The open streams other than key watches: events, transitions, audit records, inboxes and locks.
     let streams = Streams()
     let inboxes: Inboxes
     /// The delivery records of the messages that this node sent.

@@ -24,7 +24,7 @@ final class ConsistencyChecker: LoopComponent {
     /// How long a `/verify` request waits while the node has not caught up with a leader.
     private static let leaderTimeout = Instant.TimeAmount.seconds(3)
 
-    /// A client that waits for the first result of a round later than `after`.
+    /// A `/verify` request that waits for the result of a state comparison round later than `after`.
     private struct Request {
         let handle: RequestHandle
         let traits: RequestTraits
@@ -98,7 +98,8 @@ final class ConsistencyChecker: LoopComponent {
                 handle, .noLeader, plan.traits,
                 detail: "this node \(PeerValidator.removalMessage): ask another one")
         }
-        // A node that has not caught up may not know the cluster's level yet.
+        // Reject the request if the cluster's format level is too low for state comparison. A node that has
+        // not caught up may not know that level yet, so it waits instead.
         guard core.node.canCompareStates || core.node.replica.currentAsOf == nil else {
             return rejectForLevel(handle, plan.traits)
         }
@@ -148,7 +149,7 @@ final class ConsistencyChecker: LoopComponent {
         }
     }
 
-    /// The statistics for the doctor and the metrics.
+    /// The consistency statistics for `parley doctor` and the metrics.
     var stats: ConsistencyStats {
         let state = core.node.consistency
         var stats = ConsistencyStats()

@@ -3,7 +3,8 @@ import NodeCore
 import Primitives
 import Telemetry
 
-/// The metrics for replica state comparison and for being out of service.
+/// The metrics that report the results of comparing the replicas' states, and whether this node is out of
+/// service.
 struct ConsistencyMetrics {
     private let outOfService, diverged, comparisons, age: Metrics.Gauge
 

@@ -4,7 +4,7 @@ import Replication
 import Store
 import Synchronization
 
-/// Hashes one frozen state on a dedicated thread, which ends with the job.
+/// Hashes a point-in-time copy of the replicated state on a dedicated thread, which ends with the job.
 final class DigestJob: Sendable {
     private let isCancelled = Atomic(false)
 
@@ -12,8 +12,8 @@ final class DigestJob: Sendable {
     init(
         _ keyspace: consuming Keyspace, round: DigestRound, budget: MemoryBudget, reports: Mailbox<NodeInput>
     ) throws(SystemError) {
-        // The keyspace copy shares its storage at first, but it keeps every value alive that is overwritten
-        // or deleted during hashing.
+        // Limit memory growth while hashing. The keyspace copy is copy-on-write, so it retains every value
+        // that is overwritten or deleted meanwhile.
         let ceiling = max(budget.warning, Memory.used() + budget.limit / 64)
         _ = try startThread(named: "digest", owning: KeyspaceHasher(keyspace)) { [self] hasher in
             let digest = run(hasher) { Memory.used() <= ceiling }
@@ -23,7 +23,8 @@ final class DigestJob: Sendable {
 
     func cancel() { isCancelled.store(true, ordering: .relaxed) }
 
-    /// Runs at a 25% duty cycle. Returns nil if the job was cancelled or memory ran low.
+    /// Hashes the keyspace, sleeping between steps so as to use about 25% of one core. Returns nil if the job
+    /// was cancelled or memory ran low.
     private func run(_ hasher: consuming KeyspaceHasher, hasMemory: () -> Bool) -> UInt64? {
         while !isCancelled.load(ordering: .relaxed), hasMemory() {
             let start = Clock.now()

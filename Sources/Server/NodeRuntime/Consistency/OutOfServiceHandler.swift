@@ -11,7 +11,7 @@ extension Plan {
     var isDiagnostic: Bool {
         switch self {
         case .response, .transitions, .audit, .fault: true
-        // Checked again once the body is parsed.
+        // The body is not parsed yet, so decide by the route. The request is checked again after parsing.
         case .deferred(let route): ["/faults", "/clock"].contains { route.entry.pattern.hasPrefix($0) }
         case .local(let plan):
             switch plan.view {
@@ -30,8 +30,8 @@ extension OutOfService {
     func message(node: String) -> String { "\(node) is out of service: \(reason); \(advice)" }
 }
 
-/// Takes effect after `Node.takeOutOfService`, whatever the reason: rejects client requests, ends those in
-/// flight, fails `/readyz`, and keeps serving diagnostics.
+/// Handles a node that is out of service (see `Node.takeOutOfService`): rejects client requests, ends those
+/// in flight and fails `/readyz`, but keeps serving diagnostics.
 final class OutOfServiceHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -42,7 +42,7 @@ final class OutOfServiceHandler: LoopComponent {
     private let responder: Responder
     private let validator: PeerValidator
     private let reaper: StaleClientReaper
-    /// Whether the data directory has the marker of a node that is out of service.
+    /// Whether the data directory has the marker file that records that this node is out of service.
     private var isMarked = false
     private var hasLoggedMarkerFailure = false
     private var markerRetry = Instant.never
@@ -78,7 +78,8 @@ final class OutOfServiceHandler: LoopComponent {
         }
     }
 
-    /// Rejects a request unless the node is in service or the request is diagnostic. Returns whether it did.
+    /// Rejects a non-diagnostic request while the node is out of service. Returns true if the request was
+    /// rejected.
     func rejects(_ plan: borrowing Plan, on handle: RequestHandle) -> Bool {
         guard let outOfService = core.outOfService, !plan.isDiagnostic else { return false }
         reject(handle, .outOfService, outOfService)
@@ -110,7 +111,7 @@ final class OutOfServiceHandler: LoopComponent {
         stayOutOfService(reason)
     }
 
-    /// Records in the data directory why the node is out of service. After a failure, it tries again a second
+    /// Writes the marker file that records why the node is out of service. A failed write is retried a second
     /// later.
     func writeMarker() {
         guard !isMarked, let reason = core.node.outOfService else { return }
@@ -142,14 +143,16 @@ final class OutOfServiceHandler: LoopComponent {
             } else if streams.has(handle) {
                 transport.endStream(handle)
             } else {
-                // The client must not mistake a partial body for a complete one.
+                // Close the connection, so that the client does not mistake the partial body for a complete
+                // one.
                 transport.close(handle)
             }
             responder.notifyClosed(handle)
         }
     }
 
-    /// Closes the connection too, so that a load balancer picks another node and no late result is sent.
+    /// Rejects a request and closes its connection, so that a load balancer picks another node and no late
+    /// result is sent.
     private func reject(_ handle: RequestHandle, _ code: ProblemCode, _ reason: OutOfService) {
         var response = responder.api.problem(
             code, detail: reason.message(node: configuration.name), context: core.responseContext())
@@ -157,14 +160,14 @@ final class OutOfServiceHandler: LoopComponent {
         responder.send(handle, response)
     }
 
-    /// The check of `/readyz` and `/health`.
+    /// The "in service" check that `/readyz` and `/health` report.
     var readinessCheck: NodeStatus.Check {
         .init(
             name: "service", probes: [.readyz], isPassing: core.outOfService == nil,
             reason: core.outOfService?.message(node: configuration.name) ?? "the node is in service")
     }
 
-    /// The service status for the doctor.
+    /// Whether the node is in service, as checks for `parley doctor`.
     var stats: [any DiagnosticCheck] {
         guard let outOfService = core.outOfService else { return validator.foreignCallerStats }
         return [

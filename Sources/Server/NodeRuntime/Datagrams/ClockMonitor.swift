@@ -6,9 +6,10 @@ import Primitives
 
 /// Monitors and corrects the node's wall clock.
 ///
-/// Only the node loop uses it. It is a class for the same reason as ``DatagramTransport``.
+/// Only the node loop uses it. It is a class because storing its fields inline would make the loop slow to
+/// compile.
 final class ClockMonitor {
-    /// The number of peer hybrid timestamps that were rejected for being too far ahead.
+    /// The number of hybrid logical clock timestamps from peers that were rejected for being too far ahead.
     private(set) var rejectedCount: UInt64 = 0
     /// Warnings that have not been logged yet.
     private(set) var warnings: [String] = []
@@ -47,12 +48,12 @@ final class ClockMonitor {
         return WallTime(milliseconds: (clock + clockGuard.correction) / 1_000)
     }
 
-    /// Returns the timestamp for a new log entry. `last` is the latest timestamp in the log. Log timestamps
-    /// do not move back by themselves, so a timestamp far in the future would persist.
+    /// Returns the timestamp for a new log entry; `last` is the latest one in the log. New timestamps are
+    /// never below `last`, so one far in the future would affect all later entries.
     ///
-    /// Until a majority of the clocks agree, any of them may be hours ahead. The earliest clock that is not
-    /// behind `last` is then used, because a timestamp that is too early can still be corrected. A node that
-    /// knows no other clock yet adds its uptime to the log's timestamp at startup.
+    /// Until a majority of the clocks agree, any of them may be hours ahead, so this uses the earliest clock
+    /// that is not behind `last`. Just after startup, with no peer clock known, it uses at most the log's
+    /// timestamp at startup plus the uptime.
     func logTime(_ wall: WallTime, after last: WallTime, at now: Instant, _ probes: ClockProbes) -> WallTime {
         let start = start ?? (now, last)
         self.start = start

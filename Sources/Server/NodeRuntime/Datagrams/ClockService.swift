@@ -17,7 +17,7 @@ final class ClockService: LoopComponent {
     private var logical: ProcessClocks
     /// Monitors and corrects the wall clock.
     let wallClock = ClockMonitor()
-    /// The requests in flight that carried a timestamp.
+    /// The requests in flight that carried a hybrid logical clock timestamp.
     private var timestamped: Set<RequestHandle> = []
 
     init(environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport) {
@@ -25,7 +25,7 @@ final class ClockService: LoopComponent {
         self.core = core
         self.datagrams = datagrams
         logical = ProcessClocks(name: environment.configuration.name)
-        // Starting up counts as the first event.
+        // Advance the logical clocks once, because startup counts as the first event.
         tick()
     }
 
@@ -49,7 +49,7 @@ final class ClockService: LoopComponent {
     func departure() -> HybridTime { logical.timestampForSend(at: wall) }
     func observe(_ stamp: Stamp) throws(ClockError) { try logical.observe(stamp, at: wall) }
 
-    /// Merges a peer's stamp, or records that the peer's clock is wrong.
+    /// Merges a peer's logical timestamps into this node's clocks, or records that the peer's clock is wrong.
     func observe(_ stamp: Stamp, from peer: NodeID) {
         do throws(ClockError) {
             try observe(stamp)
@@ -58,13 +58,14 @@ final class ClockService: LoopComponent {
         }
     }
 
-    /// Merges the time that a request carries. Its response will carry this node's time.
+    /// Merges a request's hybrid timestamp into this node's clock, and notes that the response must carry a
+    /// timestamp too.
     func observe(_ time: HybridTime, on handle: RequestHandle) throws(ClockError) {
         try observe(Stamp(hybrid: time))
         timestamped.insert(handle)
     }
 
-    /// The time for the response to a request that carried one.
+    /// Returns the hybrid timestamp for a response; nil if the request carried no timestamp.
     func takeResponseTime(for handle: RequestHandle) -> HybridTime? {
         guard !timestamped.isEmpty, timestamped.remove(handle) != nil else { return nil }
         tick()
@@ -87,8 +88,8 @@ final class ClockService: LoopComponent {
         return status
     }
 
-    /// Merges the timestamp of a peer's batch, or counts it as rejected. The batch is processed either way,
-    /// because consensus does not depend on clocks.
+    /// Merges the timestamp on a batch of peer messages into this node's clock, or counts the timestamp as
+    /// rejected. The messages are processed either way, because consensus does not depend on clocks.
     func observeClock(of envelope: Envelope) {
         guard let time = envelope.clock else { return }
         do throws(ClockError) {

@@ -40,7 +40,8 @@ struct DNSResolver: Sendable {
     /// Stops resolving a peer.
     mutating func stopResolving(_ peer: NodeID) { threads.removeValue(forKey: peer)?.finish() }
 
-    /// Resolves a peer again. It may have moved if it did not respond, or if another node responded.
+    /// Looks up a peer's host name again. Called when the peer may have moved: it did not respond, or another
+    /// node responded at its address.
     func refresh(for peer: NodeID) { _ = threads[peer]?.wakeups.post(()) }
 
     /// Stops the threads without waiting for them, because a lookup may outlast the shutdown timeout.
@@ -67,7 +68,7 @@ private struct ResolverThread: ~Copyable {
         }
     }
 
-    /// The minimum time between lookups, and the time between unrequested ones.
+    /// The minimum time between lookups, and the interval of the periodic refresh.
     private static let minInterval = Instant.TimeAmount.seconds(1),
         refreshInterval = Instant.TimeAmount.seconds(30)
     /// The refresh interval after a slow or failed lookup. It is short, because `parley doctor` warns about
@@ -89,9 +90,10 @@ private struct ResolverThread: ~Copyable {
             let duration = Clock.now() - start
             onLookup(peer, hostPort, duration, !found.isEmpty)
             let names = Set(found.map(\.description))
-            // The last addresses stay valid while the name server is unreachable.
+            // Ignore a failed lookup, so that the last known addresses stay in use while the name server is
+            // unreachable.
             if !found.isEmpty, names != known, onResolved(peer, hostPort, found) { known = names }
-            // A numeric address never changes.
+            // The host is a numeric IP address, so it needs no further lookups.
             if known == [hostPort] { return }
             if isPlanted(.keepsFirstAddress) { return }
             let next = Clock.now() + Self.minInterval

@@ -10,7 +10,7 @@ struct DatagramCipher: ~Copyable {
     static let version: UInt8 = 2
 
     private struct SessionKey {
-        /// The index in ``keys`` of the key that it was derived from.
+        /// The index in ``keys`` of the cluster key from which this session key was derived.
         let keyIndex: Int
         let salt: UInt64
         let key: [UInt8]
@@ -33,7 +33,7 @@ struct DatagramCipher: ~Copyable {
         (self.cluster, self.localID, self.counter) = (cluster, localID, counter)
     }
 
-    /// Returns nil if there is no key.
+    /// Encrypts a datagram for `receiver`. Returns nil if there is no key.
     mutating func seal(_ content: [UInt8], for service: DatagramService, to receiver: NodeID) -> [UInt8]? {
         guard !keys.isEmpty else { return nil }
         counter &+= 1

@@ -1,5 +1,5 @@
-// UDP traffic between nodes: gossip membership, clock probes, links and events. Consensus uses peer requests
-// instead and never depends on datagrams.
+// UDP traffic between nodes: gossip membership, clock probes, point-to-point messages and events. Raft uses
+// HTTP requests instead and never depends on datagrams.
 import Clocks
 import FaultInjection
 import Gossip
@@ -22,7 +22,7 @@ final class DatagramTransport {
         var rejected: [DatagramRejection: UInt64] = [:]
     }
 
-    /// A sealed datagram queued for a peer.
+    /// An encoded datagram that is queued for a peer.
     private struct Outgoing {
         var peer: NodeID
         var bytes: [UInt8]
@@ -58,7 +58,7 @@ final class DatagramTransport {
     private var outgoing: [Outgoing] = []
     private var delayed = DelayQueue<Outgoing>()
 
-    /// `process` increases with each restart of the node.
+    /// `process` identifies this run of the node, and increases with each restart.
     init(
         socket: consuming UDPSocket, seal: DatagramCodec, memberList: MemberList, process: UInt64,
         at now: Instant
@@ -113,7 +113,8 @@ final class DatagramTransport {
         events.updatePeers(peers, nameOf: memberList.name(of:))
     }
 
-    /// `keys` authenticate the datagrams that `policy` leaves unencrypted.
+    /// Sets the keys and the encryption policy. `keys` authenticate the datagrams that `policy` leaves
+    /// unencrypted.
     func setKeys(_ keys: [SharedKey], _ policy: DatagramPolicy) {
         (seal.keys, cipher.keys, self.policy) = (keys, policy.keys, policy)
         cipher.followsPeers = policy.isMigrating
@@ -146,7 +147,8 @@ final class DatagramTransport {
     private func open(_ bytes: ArraySlice<UInt8>) throws(DatagramRejection) -> Datagram {
         if bytes.first == DatagramCipher.version { return try cipher.open(bytes, from: seal.known) }
         var seal = seal
-        // The second byte says whether the sender has a key.
+        // While the cluster migrates to keys, also accept datagrams from senders without a key. Their second
+        // byte is zero.
         if policy.isMigrating, bytes.dropFirst().first == 0 { seal.keys = [] }
         let datagram = try seal.open(bytes)
         guard policy.acceptsPlaintext else { throw .unsealed }
@@ -205,7 +207,7 @@ final class DatagramTransport {
         effects.removeAll(keepingCapacity: true)
     }
 
-    /// Events are pushed only to peers that are considered alive. The others catch up later.
+    /// Updates the peers to which events are pushed. Only live peers get pushes; the others catch up later.
     private func updateLivePeers(_ transition: MemberTransition) {
         guard transition.member != membership.localID, transition.from != transition.to else { return }
         events.send(to: membership.liveMembers)

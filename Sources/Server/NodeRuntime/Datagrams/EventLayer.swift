@@ -8,21 +8,21 @@ import Primitives
 import WatchProtocol
 import Watches
 
-/// This node's events.
+/// The gossiped events that this node has published or received.
 ///
-/// Only ``DatagramTransport`` owns it.
+/// Only ``DatagramTransport`` owns this object.
 final class EventLayer: StreamableLog {
     private(set) var events: EventGossip
     /// The origins and publication timestamps of the events received since the last ``takeArrived()``.
     private(set) var arrived: [(origin: NodeID, stamp: Stamp)] = []
     static let topic = StreamTopic.events
-    /// Whether an event has arrived since the flag was last taken.
+    /// Whether an event has arrived since the last call of `takeHasNewEvents()`.
     private var hasNewEvents = false
     private var nameOf: (NodeID) -> String
     private var effects: [EventGossip.Effect] = []
     private var payloads: [(peer: NodeID, content: [UInt8])] = []
 
-    /// `process` increases with each restart of the node.
+    /// `process` identifies this run of the node, and increases with each restart.
     init(
         localID: NodeID, peers: [NodeID], process: UInt64, at now: Instant,
         nameOf: @escaping (NodeID) -> String

@@ -49,7 +49,7 @@ final class GossipDriver: LoopComponent {
 
     private func flush() { datagrams.flush(at: now, faultControl) }
 
-    /// Reports changes in gossip membership, links and clock trust.
+    /// Reports changes in gossip membership, in peer links, and in whether this node's clock is trusted.
     private func publishChanges() {
         for warning in clocks.wallClock.takeWarnings() { report(.warning(warning)) }
         for step in clocks.wallClock.takeTransitions(of: configuration.name) { transitions.record(step) }

@@ -1,4 +1,5 @@
-// The link layer's part in global snapshots, and the encoding of a node's contribution.
+// The link layer's role in global snapshots (consistent cuts across all nodes), and the encoding of each
+// node's share of one.
 import API
 import Clocks
 import Links
@@ -6,10 +7,11 @@ import Primitives
 import Replication
 import Store
 
-// Not an extension of the node loop, because each function that borrows the loop takes seconds to compile.
+// These methods extend `LinkLayer` rather than the node loop, because each function that borrows the loop
+// takes seconds to compile.
 extension LinkLayer {
-    /// Starts a global snapshot. Returns nil if this node already has one in progress, or too many others are
-    /// in progress.
+    /// Starts a global snapshot. Returns nil if one started by this node is still in progress, or if too many
+    /// from other nodes are.
     func beginSnapshot(without absent: Set<NodeID>, at now: Instant) -> GlobalSnapshotID? {
         updateSnapshots { $0.begin(without: absent, at: now, into: &$1) }
     }
@@ -39,7 +41,7 @@ extension LinkLayer {
         }
     }
 
-    /// Records this node's state, as of the applied log index `index`.
+    /// Records this node's state for the global snapshot `id`, as of the applied log index `index`.
     func record(_ id: GlobalSnapshotID, _ state: [[UInt8]]?, at index: LogIndex) {
         updateSnapshots { $0.record(id, state, at: index.rawValue, into: &$1) }
     }
@@ -50,7 +52,7 @@ extension LinkLayer {
         updateSnapshots { $0.willDeliver(letter, at: now, into: &$1) }
     }
 
-    /// Records newly applied logged messages for a local inbox.
+    /// Reports inbox messages that were just applied from the Raft log to the global snapshots in progress.
     func recordForSnapshots(_ messages: [LoggedMessage], to inbox: String) {
         for message in messages {
             let chunk = GlobalSnapshotItem.logged(
@@ -89,7 +91,8 @@ extension GlobalSnapshot {
         at wall: WallTime
     ) {
         self.init(id: record.id)
-        // A node that learns of a logged message while recording may report it twice.
+        // Remove duplicates: a node may report a message from the Raft log twice if it arrives while the node
+        // records its state.
         var numbers: Set<UInt64> = []
         for part in record.parts {
             let home = memberList.name(of: part.node)
@@ -117,11 +120,11 @@ extension GlobalSnapshot {
     }
 }
 
-/// One item of a node's contribution to a snapshot. Encoding: the kind, the length-prefixed participant name,
-/// then the length-prefixed state and its clocks, or the length-prefixed message. A logged message is
-/// preceded by its number.
+/// One item of a node's share of a global snapshot. Encoding: the kind, the participant's name, then either
+/// its state and clocks or a message. Names, states and messages are length-prefixed. A message from the Raft
+/// log is preceded by its number.
 enum GlobalSnapshotItem {
-    /// The published state of a participant or of the node.
+    /// The state that a participant (a named client with an inbox) or the node itself has published.
     case process(String, ParticipantState?)
     /// A message that is either in its inbox or still in flight.
     case message(StampedMessage, to: String, isInInbox: Bool)

@@ -42,7 +42,7 @@ final class LinkLayer {
         case ended(UInt64, Outcome, to: NodeID)
     }
 
-    /// How long a link tries to deliver a broadcast or receipt, if its queue has space.
+    /// How long a link keeps retransmitting a broadcast or a receipt that was accepted into its queue.
     private static let deliveryTimeout = Instant.TimeAmount.seconds(3_600)
 
     /// The links, by peer.
@@ -59,7 +59,7 @@ final class LinkLayer {
     private(set) var deliveredBroadcasts: [BroadcastMessage] = []
     /// Pending events for the users of the links.
     private(set) var events: [Event] = []
-    /// Payloads for datagrams.
+    /// The datagram payloads that are waiting to be sent, each with its destination.
     private(set) var payloads: [(peer: NodeID, content: [UInt8])] = []
 
     /// Newly connected peer processes that have not been reported yet.
@@ -74,7 +74,7 @@ final class LinkLayer {
     /// Snapshot messages waiting to be sent, in order, with their expiry.
     private var pendingSnapshotMessages: [NodeID: [(bytes: [UInt8], expires: Instant)]] = [:]
 
-    /// `process` increases with each restart of the node.
+    /// `process` identifies this run of the node, and increases with each restart.
     init(localID: NodeID, peers: [NodeID], process: UInt64) {
         broadcast = Broadcast(localID: localID, process: process, peers: peers)
         snapshots = GlobalSnapshots(localID: localID, process: process, peers: peers)
@@ -139,7 +139,8 @@ final class LinkLayer {
         return id
     }
 
-    /// Sends a message to a peer, and returns the numbers under which its fragments' outcomes are reported.
+    /// Sends a message to a peer. Returns one number per fragment, which identifies that fragment in later
+    /// outcome events.
     ///
     /// - Throws: If the link rejects the message. Nothing was sent then.
     func send(
@@ -168,7 +169,8 @@ final class LinkLayer {
                 do throws(LinkRejection) {
                     _ = try send(bytes, for: .globalSnapshot, to: peer, on: .fifo, expires: expires, at: now)
                 } catch {
-                    // A message that can never be sent is dropped.
+                    // If the link is full, try again later. After any other error the message can never be
+                    // sent, so drop it.
                     if error == .full { break }
                 }
                 count += 1

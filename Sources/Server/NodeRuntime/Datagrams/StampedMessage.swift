@@ -6,9 +6,9 @@ import Primitives
 import Replication
 import Store
 
-/// A message with its send timestamps. Encoding: the ID; the clocks; as length-prefixed strings the sender,
-/// the recipient (empty for a broadcast), the channel, the trace and the trace state (empty if none); the
-/// snapshots that precede it; the body.
+/// An inbox message with the logical timestamps of its sending. Encoded in this order: ID, clocks, five
+/// length-prefixed strings (sender, recipient, channel, trace, trace state), global snapshot IDs, body. The
+/// recipient is empty for a broadcast, and the trace strings are empty if there is no trace.
 struct StampedMessage {
     /// The maximum size of a message that must fit in one fragment, excluding its snapshot IDs.
     static let maxUnfragmentedBytes =
@@ -16,7 +16,7 @@ struct StampedMessage {
 
     var message: InboxMessage
     var stamp: Stamp
-    /// The snapshots for which the sender had recorded its state.
+    /// The global snapshots for which the sender had already recorded its state when it sent this message.
     var snapshots: [GlobalSnapshotID] = []
 
     init(_ message: InboxMessage, _ stamp: Stamp, after snapshots: [GlobalSnapshotID] = []) {
@@ -67,8 +67,8 @@ struct StampedMessage {
     }
 }
 
-/// The metadata that a node adds to a logged message for its recipients' home nodes: the send timestamps,
-/// then the global snapshot marker, in binary form. It may be empty.
+/// Binary metadata attached to an inbox message that goes through the Raft log: the sender's timestamps, then
+/// the global snapshot marker. The node that hosts the recipient's inbox reads it. It may be empty.
 struct LoggedContext {
     var stamp = Stamp()
     var marker = GlobalSnapshotStamp(node: .zero, process: 0, snapshots: [])
@@ -84,7 +84,7 @@ struct LoggedContext {
         (self.stamp, self.marker) = (stamp, marker)
     }
 
-    /// Omits the vector clock if the result would be too long.
+    /// Encodes the metadata, omitting the vector clock if the result would be too long.
     func encoded() -> [UInt8] {
         var writer = ByteWriter(capacity: 64)
         stamp.encode(into: &writer)
@@ -97,7 +97,7 @@ struct LoggedContext {
 }
 
 extension StampedMessage {
-    /// Converts a logged message for sending to other nodes.
+    /// Converts a message stored in the replicated state to the format that is sent between nodes.
     init(_ message: LoggedMessage, to inbox: String) {
         let context = LoggedContext(message.context)
         let content = InboxMessage(
@@ -119,8 +119,8 @@ extension NodeStatus.InboxItem {
 }
 
 extension Stamp {
-    /// Writes the hybrid time, the Lamport time, and the vector clock's counts by name. Zero or no counts
-    /// mean that a clock is absent.
+    /// Writes the hybrid time, the Lamport time, and the vector clock's counters by name. An absent clock is
+    /// written as zero, or as an empty vector.
     func encode(into writer: inout ByteWriter) {
         (hybrid ?? HybridTime(WallTime(milliseconds: 0))).encode(into: &writer)
         writer.varint(lamport ?? 0)
@@ -135,7 +135,7 @@ extension Stamp {
     /// Reads what ``encode(into:)`` wrote.
     init(from reader: inout ByteReader) throws(ByteReaderError) {
         let hybrid = try HybridTime(from: &reader)
-        // The time is displayed, and only the years 1970 to 9999 can be formatted.
+        // Reject times outside the years 1970 to 9999, which could not be formatted for display.
         guard 0..<253_402_300_800_000 ~= hybrid.wall.milliseconds else { throw .malformed }
         let lamport = try reader.varint()
         self.init(

@@ -15,7 +15,7 @@ import TLS
 import WatchProtocol
 import Watches
 
-/// Gathers the measurements that `parley doctor` evaluates, and keeps the trends among them.
+/// Gathers the measurements that `parley doctor` evaluates, and tracks how some of them change over time.
 final class DiagnosticsCollector: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -33,7 +33,7 @@ final class DiagnosticsCollector: LoopComponent {
         var replica: () -> [any DiagnosticCheck]
         var watchers: () -> (behind: Int, open: Int)
         var rejectedConnections: () -> UInt64
-        /// The release of the peer with this link index.
+        /// Returns the software version of the peer at this index in the node's links.
         var peerVersion: (Int) -> String?
     }
 
@@ -54,12 +54,13 @@ final class DiagnosticsCollector: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.observe) { [self] in
-            // Runs after the datagram timers, so that they have already noticed a process pause.
+            // Sample after the datagram timers have run, so that gossip has already accounted for any pause
+            // of this process.
             if doctor.nextSample <= now { sample() }
         }
     }
 
-    /// This node's identity in its findings.
+    /// Identifies this node in the diagnostic findings that it reports.
     var reportingNode: ReportingNode {
         ReportingNode(node: configuration.name, url: memberList.localMember.clientURL, time: wall)
     }
@@ -103,7 +104,8 @@ final class DiagnosticsCollector: LoopComponent {
         return stats + lagStats()
     }
 
-    /// On the leader, the lagging replicas. A newly elected leader does not know them yet.
+    /// Returns checks for the lagging replicas. Only the leader reports them, and not right after its
+    /// election.
     private func lagStats() -> [any DiagnosticCheck] {
         let raft = core.node.replica.raft
         guard raft.role == .leader, let leaderSince = core.leaderSince,

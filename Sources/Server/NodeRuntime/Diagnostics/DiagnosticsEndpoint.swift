@@ -17,8 +17,8 @@ import Watches
 final class DiagnosticsEndpoint: LoopComponent {
     /// The route at which a peer requests this node's findings.
     static let peerPath = "/peer/findings"
-    /// The first request number for health queries to peers. Their range ends where that of
-    /// ``VoteEligibilityCheck`` begins.
+    /// Health queries to peers are numbered from this value, below the range of request numbers that
+    /// ``VoteEligibilityCheck`` uses.
     private static let firstQueryNumber: UInt64 = 1 << 61
 
     let environment: NodeEnvironment
@@ -62,7 +62,8 @@ final class DiagnosticsEndpoint: LoopComponent {
         scheduler.onRequestClosed { [self] handle in query?.clients.removeAll { $0.handle == handle } }
     }
 
-    /// Handles a doctor request. Requests that arrive during a peer query share its result.
+    /// Handles a `/doctor` request. Requests that arrive while the peers are being queried share that query's
+    /// result.
     func serve(_ traits: RequestTraits, on handle: RequestHandle) {
         if query == nil { query = queryPeers() }
         query?.clients.append((handle, traits))
@@ -136,7 +137,8 @@ final class DiagnosticsEndpoint: LoopComponent {
         -> MembershipStats.QueryResult
     {
         if isReport { return .reported }
-        // Earlier releases respond like this to an unknown peer route.
+        // The peer runs an earlier release, which responds with this 404 text to a peer route that it does
+        // not know.
         if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") { return .tooOld }
         return status == 421 || status == 404 || status == 200 ? .wrongNode : .rejected(status: status)
     }

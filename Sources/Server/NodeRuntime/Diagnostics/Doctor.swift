@@ -6,9 +6,10 @@ import Platform
 import Primitives
 import Store
 
-/// Recent observations, and the health query to the peers that is in progress.
+/// The recent observations that `parley doctor` evaluates.
 ///
-/// Only the node loop uses it. It is a class for the same reason as ``DatagramTransport``.
+/// Only the node loop uses it. It is a class because storing its fields inline would make the loop slow to
+/// compile.
 final class Doctor {
     /// A queue that has not shrunk since `since`.
     private struct QueueGrowth {
@@ -61,8 +62,8 @@ final class Doctor {
         rejections.add(at: now) { $0[code.name, default: 0] += 1 }
     }
 
-    /// The rejections that point to the cluster's state or to authentication. All other codes mean that the
-    /// request itself was wrong.
+    /// The error codes that indicate a problem with the cluster or with authentication. All other codes mean
+    /// that the request itself was wrong.
     private static let reportedCodes: Set<ProblemCode> = [
         .unauthenticated, .permissionDenied, .unprovenPeer, .certificateNeeded, .encryptionNeeded,
         .rateLimited, .queueFull, .tooManyWatchers, .tooManyWaiters, .noLeader, .noQuorum, .tooStale,
@@ -76,8 +77,8 @@ final class Doctor {
         lastTerm = term
     }
 
-    /// Records an event loop delay. Only the longest delay within a minute is kept, because on a busy machine
-    /// shorter delays would soon overwrite it.
+    /// Records an event loop delay, keeping only the longest of the last minute. Otherwise a busy machine's
+    /// frequent short delays would overwrite a long one.
     func recordDelay(by length: Instant.TimeAmount, at now: Instant) {
         if let pause, now - pause.ended <= .seconds(60), pause.length >= length { return }
         pause = (length, now)
@@ -91,7 +92,8 @@ final class Doctor {
         }
     }
 
-    /// Returns the minimum of the last four round-trip times, since some are delayed on a busy machine.
+    /// Returns the minimum of the last four round-trip times to a peer, which filters out scheduling delays;
+    /// nil with fewer than four samples.
     func roundTrip(to peer: NodeID) -> Instant.TimeAmount? {
         roundTrips[peer].flatMap { $0.count == 4 ? $0.min() : nil }
     }

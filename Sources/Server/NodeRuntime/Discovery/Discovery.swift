@@ -11,7 +11,8 @@ public typealias JoinHandler = @Sendable (_ urls: [String], _ replacing: String?
 final class Discovery: Sendable {
     /// How long a node that can't bootstrap looks for its cluster.
     private static let timeout = Instant.TimeAmount.seconds(60)
-    /// A leader sends a request with every heartbeat, so a caller that is silent for this long is gone.
+    /// How long a peer that contacted this node is remembered. A leader sends a request with every heartbeat,
+    /// so a longer silence means that it is gone.
     private static let callerLifetime = Instant.TimeAmount.seconds(3)
     private static let maxCallers = 4
 
@@ -49,7 +50,8 @@ final class Discovery: Sendable {
     func prepareDirectory() throws {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         let start = Clock.now()
-        // If the node is a member that has lost its disk, the leader's heartbeats arrive within this time.
+        // Before bootstrapping alone, wait for heartbeats from a leader, in case this node is an existing
+        // member that has lost its disk.
         if planner.bootstrapsAlone { CurrentThread.sleep(for: min(configuration.heartbeat * 5, .seconds(2))) }
         var nextWarning = start + .seconds(3)
         while true {
@@ -75,18 +77,19 @@ final class Discovery: Sendable {
         }
     }
 
-    /// Searches for a running cluster while this node is a bootstrap member with no data. Calls `found` if
-    /// such a cluster does not list this node under its initial ID. Returns without calling `found` when
-    /// `stop` receives a value.
+    /// Searches for a running cluster while this node waits to bootstrap with no data. Calls `found` if such
+    /// a cluster does not list this node under the ID derived from its flags. Stops early when `stop`
+    /// receives a value.
     func watch(until stop: Mailbox<Void>, found: () -> Void) {
         var probe = PeerProbe(configuration, keyring, seeds: planner.seeds, process: process)
         var received: [Void] = []
-        // Wait a second first. Peers that still know this node under its initial ID confirm the ID within
-        // that time, which ends the search. Peers of an earlier release can't be asked for it.
+        // Wait a second before probing. If the peers still know this node under its initial ID, they confirm
+        // that within the second, which ends the search. Peers of an earlier release can't be probed.
         stop.wait(until: Clock.now() + .seconds(1), into: &received)
         while received.isEmpty {
             let plan = planner.plan(callers: recentCallers) { url in
-                // Each probe can take seconds, and the node waits for this thread when it stops.
+                // Check for a stop request before each probe. A probe can take seconds, and the node's
+                // shutdown waits for this thread.
                 if received.isEmpty { stop.drain(into: &received) }
                 return received.isEmpty ? probe.view(at: url) : .unreachable("the search has ended")
             }

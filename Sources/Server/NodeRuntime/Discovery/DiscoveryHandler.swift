@@ -9,7 +9,7 @@ import Replication
 import Store
 import WAL
 
-/// A bootstrap member's search for a running cluster, which lasts while the node has no data.
+/// The search for an already running cluster, which lasts while this node waits to bootstrap and has no data.
 struct DiscoveryWatch {
     let discovery: Discovery
     let stop: Mailbox<Void>
@@ -17,8 +17,8 @@ struct DiscoveryWatch {
     var hasFoundCluster = false
 }
 
-/// Describes the cluster to nodes with an empty data directory. If this node is itself empty and turns out to
-/// have the wrong ID, the handler ends the event loop so that the node can start again.
+/// Describes the cluster to nodes with an empty data directory. If this node is itself empty and finds that
+/// it started under the wrong ID, the handler ends the event loop so that the node can restart.
 final class DiscoveryHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -27,7 +27,7 @@ final class DiscoveryHandler: LoopComponent {
     private let responder: Responder
     private let permissions: PermissionChecker
     private let authenticator: Authenticator
-    /// Set while this node is an empty bootstrap member.
+    /// The search for a running cluster. Set only while this node waits to bootstrap and has no data.
     private var search: DiscoveryWatch?
 
     init(

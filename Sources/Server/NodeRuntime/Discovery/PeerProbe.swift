@@ -6,7 +6,7 @@ import Primitives
 struct PeerProbe: ~Copyable {
     /// The header by which a starting process recognises its own responses.
     static var processHeader: StaticString { "Parley-Process" }
-    /// How long a node may take to write a checkpoint.
+    /// How long to wait for the other node to write a checkpoint.
     private static let checkpointTimeout = Instant.TimeAmount.seconds(600)
     private static let rejection = "requires https, or rejects this node's cluster key or certificate"
     private static let noDelivery =
@@ -37,7 +37,8 @@ struct PeerProbe: ~Copyable {
         return obtainSecret(from: url) ?? requestView(at: url, checkpoint: checkpoint)
     }
 
-    /// Returns nil once this node has the secret of the node at `url`, or else the reason why it does not.
+    /// Obtains the secret that authenticates peer requests to the node at `url`. Returns nil on success, or
+    /// else the reason for the failure.
     private mutating func obtainSecret(from url: String) -> ProbeResult? {
         switch secrets.offer(at: url) {
         case .rejected: return .refused(Self.rejection)
@@ -72,7 +73,7 @@ struct PeerProbe: ~Copyable {
         }
     }
 
-    /// Saves a checkpoint that holds everything that the node at `url` has applied by now.
+    /// Downloads a checkpoint to `path` that includes everything that the node at `url` has applied so far.
     mutating func saveCheckpoint(
         from url: String, to path: String, progress: BackupProgressHandler
     ) throws(StartError) {
@@ -101,7 +102,7 @@ struct PeerProbe: ~Copyable {
         }
     }
 
-    /// Returns the name of the checkpoint.
+    /// Waits until the node at `url` has a recent enough checkpoint, and returns the checkpoint's name.
     private mutating func awaitCheckpoint(at url: String) throws(StartError) -> String {
         let deadline = Clock.now() + Self.checkpointTimeout
         var wanted: LogIndex?

@@ -18,7 +18,7 @@ struct Seed: Sendable, Equatable {
 /// The result of requesting the `ClusterView` from a URL.
 enum ProbeResult: Sendable, Equatable {
     case view(ClusterView)
-    /// This process responded: the URL is an alias of its own address.
+    /// The probe reached this very process, so the URL is an alias of its own address.
     case ownProcess
     /// The response was not a `ClusterView`, for example because it came from an earlier release.
     case unsupported
@@ -36,8 +36,8 @@ enum StartPlan: Sendable, Equatable {
     /// Start as the flags specify: bootstrap a cluster, or catch up as an initial member under the initial
     /// ID.
     case asConfigured
-    /// The node is already a member. It copies a checkpoint from this URL, and has no vote until it has
-    /// caught up.
+    /// This node is already a member. It copies a checkpoint from the URL `from`, and does not vote until it
+    /// has caught up.
     case rejoin(as: NodeID, from: String)
     /// Ask these nodes to add this one, replacing the named member if there is one.
     case join(through: [String], replacing: String?)
@@ -63,14 +63,15 @@ struct StartPlanner: Sendable {
     /// Whether the node bootstraps a cluster by itself if it finds none.
     var bootstrapsAlone: Bool { !bootstrapsWithPeers && joinURLs.isEmpty }
 
-    /// The seeds from the flags.
+    /// The URLs from `--join` and `--cluster` at which a running cluster may be found.
     var seeds: [Seed] {
         let listedSeeds = listed.peers.map { Seed(url: $0.url, source: .listed(name: $0.name)) }
         return joinURLs.map { Seed(url: $0, source: .join) }
             + listedSeeds.filter { !joinURLs.contains($0.url) }
     }
 
-    /// Excludes the node's own URL, so that a cluster's first node can have the same `--join` as the others.
+    /// The `--join` URLs without this node's own, so that a cluster's first node can use the same `--join` as
+    /// the others.
     private var joinURLs: [String] {
         configuration.joinURLs.filter { $0 != listed.localMember.url && $0 != configuration.advertise }
     }
@@ -85,14 +86,16 @@ struct StartPlanner: Sendable {
             case nil: break
             }
         }
-        // Bootstrap members have their own protocol, which proceeds only if all of them are empty.
+        // No running cluster was found. Starting is safe for an initial member, because the bootstrap
+        // protocol proceeds only if all initial members are empty.
         if bootstrapsWithPeers || (bootstrapsAlone && reasons.isEmpty) { return .asConfigured }
         return .wait(
             reasons.isEmpty
                 ? "every URL in --join points to this node itself" : reasons.joined(separator: "; "))
     }
 
-    /// Returns nil if the seed gives no information about this node's cluster.
+    /// Decides how to start, given the result of probing one seed URL. Returns nil if the result says nothing
+    /// about this node's cluster.
     private func plan(_ seed: Seed, _ result: ProbeResult, _ probe: (String) -> ProbeResult) -> StartPlan? {
         let isRelevant = seed.source == .join || seed.source == .caller(listed.cluster)
         switch result {

@@ -6,9 +6,10 @@ import Primitives
 import Wire
 
 /// Serves the node's port while another thread prepares its data directory. It responds to probes, records
-/// the peers that call, and holds client requests for the node.
+/// the peers that make contact, and queues client requests until the node runs.
 struct StartupListener {
-    /// How long a client request is held. A bootstrap is quicker; a join may take much longer.
+    /// How long a client request is queued while the node starts. A bootstrap finishes within this time; a
+    /// join may take much longer.
     private static let holdTimeout = Instant.TimeAmount.seconds(3)
 
     private let discovery: Discovery
@@ -83,7 +84,8 @@ struct StartupListener {
         held.removeFirst(expired.count)
     }
 
-    /// Returns nil for a request that should wait for the node.
+    /// Returns the immediate response to a request, or nil if the request should be queued until the node
+    /// runs.
     private func response(to request: Request, from connectionInfo: ConnectionInfo) -> Response? {
         if let rejection = admission.rejection(of: request, from: connectionInfo) { return rejection }
         if request.path.elementsEqual("/livez".utf8) {

@@ -12,7 +12,7 @@ public func enableOutboundCertificateChecks() {
 }
 
 extension TLSFiles {
-    /// For requests to peers before the node runs. The files are read from disk.
+    /// The TLS settings for requests to peers before the node runs. The certificate files are read from disk.
     var clientFiles: ClientFiles {
         clientFiles(
             OutboundTLS(
@@ -21,7 +21,8 @@ extension TLSFiles {
         )
     }
 
-    /// For a running node, which uses only files that a reload has validated.
+    /// Returns the TLS settings for a running node's requests to peers. They use only certificates that were
+    /// validated when loaded.
     func clientFiles(_ secrets: TLSCredentials) -> ClientFiles { clientFiles(OutboundTLS(secrets)) }
 
     private func clientFiles(_ outbound: OutboundTLS) -> ClientFiles {
@@ -33,7 +34,7 @@ extension TLSFiles {
 }
 
 extension TLSCredentials {
-    /// Makes reloads validate against the current members.
+    /// Sets the current members, against which reloaded certificates are validated.
     func updateMembers(_ memberList: MemberList) {
         setMembership(
             url: memberList.localMember.committedURL ?? memberList.localMember.url,

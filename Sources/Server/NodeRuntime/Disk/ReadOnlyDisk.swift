@@ -16,7 +16,8 @@ struct ReadOnlyDisk: Disk, Sendable {
         }
     }
 
-    /// Prevents a node from writing during the read. A directory without a lock file has no running node.
+    /// Locks the directory so that no node writes to it during the read. A missing lock file means that no
+    /// node is running there.
     func lock(_ path: String) throws(DiskError) -> DiskFile {
         do throws(DiskError) {
             let file = try open(path)

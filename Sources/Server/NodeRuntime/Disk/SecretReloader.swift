@@ -5,8 +5,8 @@ import Primitives
 import Synchronization
 import TLS
 
-/// Reloads certificates and keys when their files change and on SIGHUP, which also reopens the log file. It
-/// has its own thread, because a file system may hang.
+/// Reloads certificates and keys when their files change or on SIGHUP. SIGHUP also reopens the log file. The
+/// work runs on a separate thread, because a file system may hang.
 final class SecretReloader: Sendable {
     /// The result of reading the files.
     enum Event {
@@ -24,14 +24,14 @@ final class SecretReloader: Sendable {
     private let commands: Mailbox<Command>
     private let thread: Mutex<OwnedThread?>
 
-    /// `report` is called on the thread.
+    /// Starts the reload thread, which is also the thread that calls `report`.
     init(
         _ secrets: TLSCredentials?, keyFile: String?, keys: [SharedKey],
         log: RedirectedOutput?, report: @escaping @Sendable (Event) -> Void
     ) throws(SystemError) {
         let commands = try Mailbox<Command>(capacity: 16)
         self.commands = commands
-        // A pipe can be read only once.
+        // Reload the key file only if it is a regular file, because a pipe can be read only once.
         let keyFile = keyFile.flatMap { isRegularFile($0) ? $0 : nil }
         let loop = SecretReloadLoop(
             secrets: secrets, keyFile: keyFile, keys: keys, log: log,
@@ -60,7 +60,7 @@ private struct SecretReloadLoop: ~Copyable {
     let log: RedirectedOutput?
     let commands: Mailbox<SecretReloader.Command>
     let report: @Sendable (SecretReloader.Event) -> Void
-    /// The last failure, which polling reports only once.
+    /// The last error message, kept so that periodic checks do not report the same error again.
     var failure = ""
 
     consuming func run() {
@@ -103,7 +103,8 @@ private struct SecretReloadLoop: ~Copyable {
         report(.reloaded("SIGHUP: \(line)", hasFailed: !failures.isEmpty))
     }
 
-    /// Loads the valid files. Returns the errors of the others, or an empty string.
+    /// Loads the certificate and key files that are valid. Returns the errors for the invalid ones, or an
+    /// empty string.
     private mutating func readSecrets(evenIfUnchanged: Bool) -> String {
         var errors: [String] = []
         if let reload = secrets?.refresh(force: evenIfUnchanged) {

@@ -42,7 +42,8 @@ func makeServer(
     let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors
     let descriptors = ProcessLimits.raiseDescriptorLimit(
         DescriptorBudget.descriptors(for: wanted) + handshakeDescriptors + DescriptorBudget.largeClusterUse)
-    // There is at most one handshake per connection.
+    // Each connection has at most one TLS handshake, so handshakes never need more than half of the
+    // descriptors.
     let budget = DescriptorBudget(
         clients: wanted, descriptors: max(descriptors - handshakeDescriptors, descriptors / 2))
     if budget.clientConnections < wanted {

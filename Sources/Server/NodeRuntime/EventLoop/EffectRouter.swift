@@ -7,7 +7,7 @@ import Primitives
 import Replication
 import Store
 
-/// Performs the replica's effects that reach beyond it: disk, peers and messaging.
+/// Performs the I/O that the replica requests (its effects): disk writes, peer traffic and inbox messaging.
 final class EffectRouter: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -97,7 +97,7 @@ final class EffectRouter: LoopComponent {
                     body: message.body))
         case .client(.traced(let id, let trace, let peer, let reason)):
             tracer.logForwardedWrite(id, trace, from: peer, reason)
-        case .client: break  // The hosted replica performs client effects itself.
+        case .client: break  // `HostedReplica` handles effects for clients.
         }
     }
 

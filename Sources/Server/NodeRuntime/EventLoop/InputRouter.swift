@@ -109,7 +109,7 @@ final class InputRouter: EnvironmentAccess {
             resources.recordLogSpace(isShort: isShort)
             return
         case .compact:
-            waiters.needsRecheck = true  // The newest checkpoint is now in effect.
+            waiters.needsRecheck = true  // Wake requests that wait for the new checkpoint.
             backups.logWasTruncated()
         case .read: break
         }

@@ -66,8 +66,8 @@ struct MemberList: Sendable {
         }
     }
 
-    /// Creates the member list of an existing data directory. A URL from the flags takes precedence, because
-    /// it may be newer.
+    /// Creates the member list of an existing data directory. A URL from the command line overrides the
+    /// stored one, because it may be newer.
     init(
         of identity: DirectoryIdentity, _ agreed: [ClusterMember], startedAs listed: MemberList,
         guessesURL: Bool
@@ -96,8 +96,8 @@ struct MemberList: Sendable {
                 moved.append(known)
             }
             known.committedURL = member.url
-            // A peer that made contact before the replicated member list included it has had no name until
-            // now.
+            // Update the name too: a peer that made contact before it appeared in the replicated member list
+            // had no name until now.
             known.name = member.name
             return known
         }
@@ -123,8 +123,8 @@ struct MemberList: Sendable {
         members[index].alternativeURL = url == members[index].url ? nil : url
     }
 
-    /// Switches an unreachable member to its alternative URL, if it has one, and returns that URL. Later
-    /// failures switch back, because the correct URL may differ from node to node.
+    /// Switches an unreachable member to its alternative URL, if it has one, and returns that URL. Another
+    /// failure switches back, because which URL works may differ from node to node.
     mutating func switchURL(_ member: NodeID, at now: Instant) -> String? {
         guard let index = members.firstIndex(where: { $0.id == member }), now >= members[index].nextSwitch,
             let other = members[index].alternativeURL

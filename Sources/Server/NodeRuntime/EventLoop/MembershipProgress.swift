@@ -3,11 +3,10 @@ import Consensus
 import Primitives
 import Store
 
-/// One node's view of the membership, which decides whether a requested change is complete.
+/// One node's view of the membership, used to decide whether a requested change is complete.
 ///
-/// A change is complete once a configuration that is not joint and has the requested roles is committed. A
-/// majority of its voters then stores it, and only a node that stores it can win an election. So the old
-/// voters are never needed again, whichever node fails next.
+/// A change is complete once a non-joint configuration with the requested roles is committed. Only a node
+/// that stores that configuration can then win an election, so the old voters are never needed again.
 struct MembershipProgress {
     /// The applied member list.
     var list: ClusterMembers
@@ -56,7 +55,8 @@ struct MembershipProgress {
             }
     }
 
-    /// Peers report a removal only after they have applied a configuration without the node.
+    /// Returns the status of a change after a peer has reported that this node was removed. A peer reports
+    /// that only after applying a configuration without this node.
     private func status(of targets: [ClusterMember], afterRemovalOf own: NodeID) -> MembershipStatus {
         let wasLeaving = latest.outgoing.contains(own) && !latest.voters.contains(own)
         let known = Configuration(
@@ -70,7 +70,8 @@ struct MembershipProgress {
     }
 
     private var pending: MembershipStatus {
-        // The voters change all at once, so any incoming voter blocks every change of voters.
+        // All voters change in one joint configuration, so one unreachable new voter blocks every pending
+        // change of voters.
         let absent = incomingVoters.filter { unreachable.contains($0.id) }.map(\.name)
         if !absent.isEmpty {
             return .pending(

@@ -25,7 +25,8 @@ public struct NodeConfiguration: Sendable {
     public var guessesURL = false
     /// The name of the cluster.
     public var clusterName = "parley"
-    /// The first key encrypts datagrams and authenticates this node to its peers; all are accepted.
+    /// The shared cluster keys. The first encrypts datagrams and authenticates this node to its peers. Any of
+    /// them is accepted from a peer.
     public var clusterKeys: [SharedKey] = []
     /// The file with the keys, which is read again when it changes.
     public var clusterKeyFile: String?
@@ -38,7 +39,8 @@ public struct NodeConfiguration: Sendable {
     public var heartbeat = Instant.TimeAmount.milliseconds(100)
     /// The minimum time without a leader before a follower campaigns. The maximum is twice that.
     public var electionTimeout = Instant.TimeAmount.milliseconds(500)
-    /// The log size in bytes at which a checkpoint is due, unless the data is larger.
+    /// The log size in bytes at which a checkpoint is due. If the stored data is larger than this, the
+    /// threshold is higher.
     public var checkpointLogBytes = 64 << 20
     /// The memory limit in bytes; nil to use that of the container or machine.
     public var memoryLimit: Int?

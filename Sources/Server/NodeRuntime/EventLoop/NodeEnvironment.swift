@@ -5,7 +5,8 @@ import Primitives
 final class NodeEnvironment {
     enum RunState {
         case running
-        /// A signal arrived. A leader is transferring leadership, and clients are still served.
+        /// A shutdown signal arrived. If this node is the leader, it is transferring leadership. Clients are
+        /// still served.
         case handingOver
         /// New client requests are rejected while those in flight finish.
         case draining
@@ -46,7 +47,7 @@ final class NodeEnvironment {
     var isDraining: Bool { runState == .draining }
 }
 
-/// Short names for the most used parts of the environment.
+/// Gives a component direct access to the most used properties of its `NodeEnvironment`.
 protocol EnvironmentAccess: AnyObject {
     var environment: NodeEnvironment { get }
 }

@@ -8,7 +8,7 @@ import Replication
 
 /// A message from another thread to the node loop.
 enum NodeInput: Sendable {
-    /// Discovery has found a running cluster in which this empty node needs another identity.
+    /// Discovery has found a running cluster. This empty node must restart to enter it under another node ID.
     case clusterFound
     /// A report from the disk thread, with the time spent writing and syncing.
     case log(LogReport, duration: Instant.TimeAmount)

@@ -82,7 +82,8 @@ final class NodeLoop: EnvironmentAccess {
         var due = process.http.deadline
         if due > .zero { due = min(due, scheduler.nextDeadline) }
         poller.wait(until: due, into: &ready)
-        // A deadline may have been in the past when it was set.
+        // Measure the event loop delay from the latest of these times, because a deadline may already have
+        // been in the past when it was set.
         let since = max(due, runsSince, now)
         environment.now = Clock.now()
         let delay = now - since

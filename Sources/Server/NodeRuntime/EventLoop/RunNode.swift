@@ -55,7 +55,8 @@ public func runNode(
     }
 }
 
-/// Returns nil if the node has no data and must restart.
+/// Starts the node and runs it until it exits. Returns nil if the node is still empty and must restart to
+/// enter a cluster that it found.
 private func start(
     _ configuration: NodeConfiguration, _ discovery: Discovery, isRestart: Bool,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
@@ -125,7 +126,8 @@ private struct StartupResources: ~Copyable {
     let inbound: [Inbound]
 }
 
-/// Starts the discovery thread that runs while a bootstrap member has no data.
+/// Starts the thread that searches for an already running cluster while this node waits to bootstrap and has
+/// no data.
 private func watchForCluster(
     _ discovery: Discovery, _ handler: DiscoveryHandler, _ mailbox: Mailbox<NodeInput>
 ) throws(SystemError)
@@ -167,7 +169,7 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
         .init(prefix: ClusterView.path, bytes: 1 << 10),
         .init(prefix: "/peer/", bytes: 64 << 20),
         .init(prefix: "/kv/", bytes: 2 << 20),
-        // Several copies of an import are in memory at once while it is parsed.
+        // Limit an import to an eighth of the memory, because several copies of it exist while it is parsed.
         .init(prefix: "/kv", bytes: min(64 << 20, memory.limit / 8)),
     ]
     return limits

@@ -14,8 +14,8 @@ struct Drain {
     /// When the process exits, after any connection handshakes in flight have completed.
     var endsAt = Instant.never
 
-    /// How long a leader tries to transfer leadership. After this time a second signal ends the process
-    /// immediately.
+    /// How long a stopping leader tries to transfer leadership. Once this time has passed, a second stop
+    /// signal ends the process immediately.
     static let transferTimeout = Instant.TimeAmount.seconds(2)
     /// When requests still in flight are failed. Supervisors often kill a process after ten seconds.
     static let requestTimeout = Instant.TimeAmount.seconds(8)
@@ -63,8 +63,8 @@ final class ShutdownCoordinator: LoopComponent {
     /// Handles SIGTERM and SIGINT.
     func requestStop() {
         if let drain {
-            // A second signal ends the process, unless it is just a duplicate of the first, sent by both a
-            // terminal and a parent process.
+            // A second signal ends the process. One that comes soon after the first is ignored, because a
+            // terminal and a parent process may both send the same signal.
             if now >= drain.began + Drain.transferTimeout {
                 environment.failure = "stopped immediately by a second signal"
             }
@@ -90,7 +90,8 @@ final class ShutdownCoordinator: LoopComponent {
             }
             return
         }
-        // Requests in flight may have started to wait or to hold a resource.
+        // Repeat this while draining, because requests in flight may since have started to wait for, or to
+        // hold, a resource such as a lock.
         hostedReplica.settleWhileDraining()
         let isLate = now >= drain.began + Drain.requestTimeout
         if isLate { failPendingRequests() }

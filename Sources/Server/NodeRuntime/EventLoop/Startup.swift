@@ -29,7 +29,7 @@ func openDataDirectory<D: Disk>(
         dataDirectory: configuration.dataDirectory, nodeName: configuration.name,
         cluster: owner?.cluster ?? listed.cluster, voters: isListed ? listed.members.map(\.id) : [],
         options: options)
-    // A single node bootstraps its cluster just by starting.
+    // A new single-node cluster needs no disk ID, because it bootstraps without agreeing with any peer.
     settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
     settings.replicaLimits.pendingBytes = configuration.memory.share(of: settings.replicaLimits.pendingBytes)
     settings.replicaLimits.entryCacheBytes = configuration.memory.share(of: Replica.Limits().entryCacheBytes)
@@ -44,8 +44,9 @@ func openDataDirectory<D: Disk>(
             return OpenedDirectory(restored: restored, memberList: listed)
         }
         let others = listed.peers.filter { agreed.member(named: $0.name) != nil }
-        // If `--cluster` names no current or former member, it was meant for another data directory. This is
-        // not always decidable, because the state keeps only the most recently removed members.
+        // If `--cluster` names no current or former member, the flag was probably meant for another data
+        // directory. That is uncertain once members have been removed, because the state remembers only the
+        // latest removals.
         let mayBeOurs =
             isListed || listed.peers.isEmpty || agreed.all.last?.id.rawValue != UInt64(agreed.all.count)
             || listed.peers.contains { peer in agreed.all.contains { $0.name == peer.name } }

@@ -4,11 +4,11 @@ import Primitives
 enum TurnPhase: Int, CaseIterable {
     /// Sockets and the mailbox have been read. Periodic checks and gossip timers run.
     case wake
-    /// The effects of `wake` are observed and published.
+    /// The results of the `wake` phase are sampled for diagnostics and published.
     case observe
     /// Runs just before newly arrived requests are dispatched.
     case admission
-    /// The requests have been dispatched. Components handle their timers, and may step the replica.
+    /// The requests have been dispatched. Components handle their timers, and may pass inputs to the replica.
     case timers
     /// The replica handles its own timers and finishes its work for this iteration.
     case replicate

@@ -9,23 +9,23 @@ import Wire
 final class FaultControl {
     /// A delayed transfer.
     enum DelayedTransfer: Sendable {
-        /// An outbound batch.
+        /// An outbound batch of peer messages.
         case batch(Envelope)
         /// An inbound snapshot chunk.
         case part(id: UInt64, offset: UInt64, bytes: [UInt8], isLast: Bool)
     }
 
-    /// A change that is being sent to the peers while its client waits.
+    /// A fault command (inject or heal) that is being sent to the peers while its client waits.
     struct Change {
         var handle: RequestHandle
         var plan: FaultPlan
         var action: FaultCommand.Action
         var status: FaultStatus
-        /// The peers that have not responded, by batch number.
+        /// The peers that have not responded, keyed by the number of the request sent to each.
         var pending: [UInt64: NodeID] = [:]
     }
 
-    /// The maximum number of changes in progress.
+    /// The maximum number of fault commands that may be waiting for the peers' responses.
     static let maxChanges = 64
     /// Peer requests numbered from this value on carry fault commands. Ordinary message batches never reach
     /// such numbers.
@@ -36,7 +36,7 @@ final class FaultControl {
     /// The snapshot being fetched, and its source.
     var fetch: (id: UInt64, source: NodeID)?
     var changes: [UInt64: Change] = [:]
-    /// Shared with the disk thread.
+    /// The injected delay of log writes, shared with the disk thread.
     let diskDelay = InjectedDiskDelay()
     /// How long the node pauses at the end of this event loop iteration.
     var pause: Instant.TimeAmount?

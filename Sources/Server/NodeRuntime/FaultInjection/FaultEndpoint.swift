@@ -76,7 +76,8 @@ final class FaultEndpoint: EnvironmentAccess {
                 handle, .overloaded, plan.traits, detail: "too many fault changes are in progress")
         }
         var status = FaultStatus(items: [], total: control.table.total)
-        // A node that is to be paused first notifies its peers and responds to its client.
+        // Apply the fault now, unless it pauses this node. A pause starts only after the node has notified
+        // its peers and responded to the client.
         if !action.pauses(memberList.localID) {
             guard let done = injector?.apply(action) else {
                 return responder.reject(handle, .tooManyFaults, plan.traits)
@@ -135,7 +136,7 @@ final class FaultEndpoint: EnvironmentAccess {
         return .order(.set(id: id ?? faultControl?.nextID(own) ?? own, kind, ttl: span))
     }
 
-    /// Sends a change to all peers, bypassing the injected faults.
+    /// Sends a fault command to all peers. Injected network faults do not affect these requests.
     private func sendToPeers(_ change: FaultControl.Change) {
         var change = change
         for peer in memberList.peers {

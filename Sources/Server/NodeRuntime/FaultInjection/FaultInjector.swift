@@ -15,7 +15,7 @@ final class FaultInjector: LoopComponent {
     private let core: ReplicaCore
     private let peerChannel: any PeerChannel
     private let control: FaultControl
-    /// Sends or receives a transfer whose delay is over.
+    /// Called to send or receive a delayed transfer once its injected delay is over.
     var onRelease: (FaultControl.DelayedTransfer) -> Void = { _ in }
 
     init(environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, control: FaultControl)
@@ -32,8 +32,8 @@ final class FaultInjector: LoopComponent {
         scheduler.on(.idle) { [self] in pauseIfRequested() }
     }
 
-    /// Returns whether a batch should be sent now. Otherwise it is delayed, or dropped without notice to the
-    /// receiver or to this node's Raft.
+    /// Returns whether a batch of peer messages should be sent now. If not, an injected fault has delayed it,
+    /// or dropped it without notifying the receiver or this node's Raft.
     func allowsSending(_ envelope: Envelope, transmit: (Envelope) -> Void) -> Bool {
         let bytes = envelope.messages.reduce(64) { $0 + $1.encodedSizeHint }
         let verdict = control.table.decide(from: memberList.localID, to: envelope.to, bytes: bytes, at: now)
@@ -41,7 +41,8 @@ final class FaultInjector: LoopComponent {
         case .pass: return true
         case .drop(let isCut): core.node.dropBatch(envelope.batch, to: envelope.to, isPartitioned: isCut)
         case .deliver(let delay, let copies):
-            // A duplicate is the same batch again, which the receiver recognises by its number.
+            // To inject a duplicate, send the same message batch again. The receiver recognises the duplicate
+            // by its batch number.
             for _ in 0..<copies {
                 if delay == .zero {
                     transmit(envelope)
@@ -64,7 +65,8 @@ final class FaultInjector: LoopComponent {
     /// Whether a fault blocks traffic from a peer to this node.
     func isCut(from peer: NodeID) -> Bool { control.table.isBlocked(peer, memberList.localID, at: now) }
 
-    /// Whether a received batch must be dropped because its sender did not know of the partition.
+    /// Whether a received batch of peer messages must be dropped. It crossed an injected partition that its
+    /// sender did not know of.
     func isLost(_ envelope: Envelope) -> Bool {
         guard isCut(from: envelope.from) else { return false }
         control.table.recordBlocked(envelope.from, memberList.localID, at: now)
@@ -137,8 +139,8 @@ final class FaultInjector: LoopComponent {
         CurrentThread.sleep(for: duration)
     }
 
-    /// Applies a change locally, and returns whether a fault was added and which were healed. Returns nil if
-    /// there are too many faults.
+    /// Applies a fault command on this node. Returns whether a fault was added and the IDs of the healed
+    /// faults, or nil if there are too many faults.
     func apply(_ action: FaultCommand.Action) -> (isNew: Bool, healed: [String])? {
         defer { updateDiskDelay() }
         switch action {

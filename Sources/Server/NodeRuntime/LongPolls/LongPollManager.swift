@@ -23,10 +23,11 @@ final class LongPollManager: LoopComponent {
     private let submitter: CommandSubmitter
     private let rateLimits: RateLimitEnforcer
     private let notifier: InboxNotifier
-    /// Resumes a waiter that was woken or has timed out. The waiter has left the table.
+    /// Called to resume a request that was woken or has timed out. The request has already been removed from
+    /// the table of waiters.
     var onDue: (Waiter, _ isOver: Bool) -> Void = { _, _ in }
-    /// Retries the oldest request that waits for work from a resource, such as a queue, identified by its row
-    /// key.
+    /// Called to retry the oldest request that waits for work from a resource, such as a queue. The `RowKey`
+    /// identifies the resource in the replicated state.
     var onRetry: (RowKey) -> Void = { _ in }
 
     init(
@@ -66,11 +67,12 @@ final class LongPollManager: LoopComponent {
         }
         guard rateLimits.mayBegin(.waiter, on: handle, traits) else { return }
         tracer.markParked(handle)
-        // A message must not be delivered to a dead client.
+        // Detect a dead client within 30 seconds, so that an inbox message is not delivered to it and lost.
         if case .message = cause { transport.expectLife(of: handle, within: .seconds(30)) }
         switch cause {
         case .change, .transition, .message, .delivery: transport.beginLongPoll(on: handle)
-        // These are ordinary slow requests: their timeout bounds them, and their clients may half-close.
+        // Other waits are not long polls but ordinary slow requests: they end at their timeout, and their
+        // clients may half-close the connection.
         default: break
         }
         waiters.insert(Waiter(handle: handle, cause: cause, deadline: deadline))
@@ -93,7 +95,8 @@ final class LongPollManager: LoopComponent {
         switch waiter.cause {
         case .snapshot(_, let id?): datagrams.links.endSnapshot(id, at: now)
         case .delivery(_, let id) where !waiters.has(.delivery(id)): outbox.endAwaiting(id)
-        // With an idempotency key the client may retry and keep its queue position.
+        // Give up the request's queue position, unless it has an idempotency key with which the client can
+        // retry and keep that position.
         case .completion(let request, let plan, _) where plan.idempotencyKey == nil:
             submitter.abandon(request)
         default: break
@@ -115,7 +118,8 @@ final class LongPollManager: LoopComponent {
         return true
     }
 
-    /// Responds with an error to a request that was removed from the waiters.
+    /// Fails a waiting request because this node can no longer serve it. The request has already been removed
+    /// from the table of waiters.
     func fail(_ waiter: Waiter, _ outage: StalenessPolicy.Outage) {
         let handle = waiter.handle
         cancel(waiter)

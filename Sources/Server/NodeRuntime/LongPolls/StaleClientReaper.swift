@@ -63,8 +63,8 @@ final class StaleClientReaper: LoopComponent {
             watches.remove(handle)
             endStream(handle, format, outage)
         }
-        // Events and messages are delivered without a quorum, but not to a node that is removed or out of
-        // service.
+        // Event and inbox streams work without a quorum, so they are ended only if this node is removed or
+        // out of service.
         let kinds: [StreamTopic.Kind] = staleness.permanentOutage == nil ? [.lock] : [.lock, .events, .inbox]
         for (handle, format) in streams.all(of: kinds) {
             guard let outage = staleness.outage(maxLag: staleness.maxLag(on: handle)) else { continue }
@@ -72,7 +72,8 @@ final class StaleClientReaper: LoopComponent {
             endStream(handle, format, outage)
         }
         guard let outage = staleness.outage(maxLag: nil) else { return }
-        // The lease is left alone, so that the client can renew it at another node.
+        // End the requests that keep a lease alive, but do not revoke the leases, so that their clients can
+        // renew them at another node.
         for handle in holds.handles { holds.end(handle, outage.code, outage.detail) }
     }
 

@@ -29,7 +29,8 @@ struct StalenessLimits {
         lag >= min(maximum, max(minimum, maxLag ?? maximum))
     }
 
-    /// When the clients must be checked, given when the node was last known to be current.
+    /// Returns when to check next for clients that must fail over. `currentAsOf` is when this node was last
+    /// known to be up to date.
     func deadline(currentAsOf: Instant) -> Instant { max(currentAsOf + minimum, nextCheck) }
 
     /// Schedules the next check.

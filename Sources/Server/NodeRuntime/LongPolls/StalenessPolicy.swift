@@ -28,7 +28,8 @@ final class StalenessPolicy: EnvironmentAccess {
     /// Why a waiting client is sent to another node.
     typealias Outage = (code: ProblemCode, detail: String)
 
-    /// Why the node does not serve replicated state, even if its copy is up to date; nil if it does serve it.
+    /// Why the node cannot serve replicated state regardless of its lag (it is out of service or was
+    /// removed); nil if it can.
     var permanentOutage: Outage? {
         if let outOfService = core.outOfService {
             return (.outOfService, outOfService.message(node: configuration.name))
@@ -37,7 +38,8 @@ final class StalenessPolicy: EnvironmentAccess {
             ? (.noLeader, "this node \(PeerValidator.removalMessage): ask another one") : nil
     }
 
-    /// When this node's copy was last known to be current. A leader without a quorum steps down.
+    /// When this node's state was last known to be up to date. For a ready leader that is now, because a
+    /// leader steps down when it loses its quorum.
     private var currentAsOf: Instant {
         // `inout`, because reading the property would copy the node.
         func read(_ node: inout Node) -> Instant? {

@@ -4,7 +4,7 @@ import Primitives
 import Store
 import WatchProtocol
 
-/// Produces a stream's data and tracks its position. Only its stream owns it.
+/// Produces a stream's data and tracks the stream's position. Each source belongs to exactly one stream.
 protocol StreamSource: AnyObject {
     /// The topic whose notifications wake the stream.
     var topic: StreamTopic { get }
@@ -54,7 +54,7 @@ struct StreamChunk {
     var isLast = false
 }
 
-/// All open streams. No data is queued for them; each only tracks its position.
+/// All open streams. A stream has no queue of its own; it only tracks its position in its source.
 final class Streams {
     /// The maximum number of streams. Further ones are rejected.
     static let maxStreams = 10_000
@@ -75,7 +75,8 @@ final class Streams {
         let until: Instant
         /// The time of the last write.
         var lastWrite: Instant
-        /// The time of the stream's current timer. Its other entries in the heap are stale.
+        /// When the stream's timer fires. Entries for this stream in the timer heap with any other time are
+        /// stale.
         var due: Instant
     }
 
@@ -169,7 +170,8 @@ final class Streams {
             return nil
         }
         let chunk = streams[handle].map { $0.source.next(limit: $0.remaining) }
-        // The source may have closed the connection of a dead client.
+        // Look the stream up again, because `next(limit:)` may have closed a dead client's connection and
+        // removed the stream.
         guard var stream = streams[handle], let chunk else { return nil }
         stream.remaining -= chunk.count
         var step = Step(

@@ -18,7 +18,7 @@ struct Waiter {
         case transition(LocalPlan, known: UInt64)
         /// A message in an inbox.
         case message(LocalPlan)
-        /// A global snapshot. The ID is nil until it has started.
+        /// The completion of a global snapshot. The ID is nil until the snapshot has started.
         case snapshot(LocalPlan, GlobalSnapshotID?)
         /// The delivery outcome of a message that this node sent.
         case delivery(MessagePlan, RequestID)
@@ -26,11 +26,11 @@ struct Waiter {
         case backup(BackupQuery, LocalPlan, holding: LogIndex)
         /// A new leader that has committed an entry.
         case transfer(TransferPlan, from: String, term: Term)
-        /// The completion of an applied request that is queued for a lock or at a barrier: the client's own,
-        /// or the original with the same idempotency key.
+        /// A request that is queued for a lock or at a barrier must complete. The ID is that of the client's
+        /// own request or, for a retry, of the original with the same idempotency key.
         case completion(of: RequestID, WritePlan, isRepeat: Bool)
-        /// A request that found no work, such as a receive on an empty queue. It is retried when the resource
-        /// with this row key changes.
+        /// A request found no work, such as a receive on an empty queue. It is retried when the resource
+        /// (identified by its `RowKey`) changes.
         case retry(at: RowKey, WritePlan)
     }
 
@@ -48,9 +48,9 @@ final class Waiters {
     enum Trigger: Hashable {
         case key([UInt8])
         case range(KeyRange)
-        /// A change of a task, a job or a group that is polled.
+        /// A change of the task, job or group that a long poll waits on.
         case polled(RowKey)
-        /// The lowest revision that is waited for was reached.
+        /// The store has reached the lowest revision that any request waits for.
         case revision
         case inbox(String)
         case delivery(RequestID)
@@ -65,7 +65,7 @@ final class Waiters {
     private var byID: [UInt64: Waiter] = [:]
     private var byHandle: [RequestHandle: UInt64] = [:]
     private var byTrigger: [Trigger: [UInt64]] = [:]
-    /// The ranges among the keys of `byTrigger`.
+    /// An index of the `.range` triggers in `byTrigger`, to find the ranges that contain a changed key.
     private var ranges = IntervalTree()
     private var lowestAwaitedRevision: Revision?
     /// Waiters that were woken since the last event loop iteration.
@@ -81,10 +81,11 @@ final class Waiters {
     private var endsAll = false
     /// The deadlines of the requests whose retry is in flight.
     private var retrying: [RequestHandle: Instant] = [:]
-    /// The rows whose last retry was rejected, and when to retry next.
+    /// The resources, such as queues, for which retrying a waiting request was rejected, and when to try
+    /// again.
     private var postponed: [RowKey: Instant] = [:]
 
-    /// Set after an event that a snapshot, a backup or a leadership transfer may be waiting for.
+    /// Set to recheck the requests that wait for a global snapshot, a backup or a leadership transfer.
     var needsRecheck = false
     var isEmpty: Bool { byID.isEmpty }
     var isFull: Bool { byID.count >= Self.limit }
@@ -109,7 +110,8 @@ final class Waiters {
         }
         guard waiter.deadline < .never else { return }
         deadlines.insert(lastID, at: waiter.deadline)
-        // Each reinsertion leaves a stale entry, so rebuild the heap when they dominate.
+        // Each reinserted waiter leaves a stale entry in the heap. Rebuild the heap when most of its entries
+        // are stale.
         if deadlines.count > 64 + 2 * byID.count {
             deadlines = TimerHeap()
             for (id, waiter) in byID where waiter.deadline < .never {
@@ -181,7 +183,7 @@ final class Waiters {
         return waiter
     }
 
-    /// Binary search: the IDs are in ascending order.
+    /// Finds `id` by binary search. `ids` must be in ascending order.
     private static func index(of id: UInt64, in ids: [UInt64]) -> Int? {
         var (low, high) = (0, ids.count)
         while low < high {
@@ -197,8 +199,8 @@ final class Waiters {
     /// Removes and returns the waiters to check now, each with whether it has timed out. The caller reinserts
     /// those that must keep waiting.
     ///
-    /// Must be called in every event loop iteration, even without waiters; otherwise the next waiter pays for
-    /// scanning all changes since the last call.
+    /// Call this in every event loop iteration, even without waiters. Otherwise a later call has to scan a
+    /// large backlog of key changes.
     func due(in keyspace: Keyspace, at now: Instant) -> [(Waiter, isOver: Bool)] {
         // Changes can't be scanned until they are in the keyspace's revision history.
         let revision = keyspace.isHistoryComplete ? keyspace.revision : checkedRevision
@@ -257,7 +259,8 @@ final class Waiters {
 // MARK: - Requests that wait in the replicated state
 
 extension Waiters {
-    /// The queued requests that have waiters, in a deterministic order.
+    /// The IDs of the requests queued for a lock or barrier that have a waiting client on this node, in a
+    /// deterministic order.
     var requests: [RequestID] {
         byTrigger.keys.compactMap { if case .completion(let request) = $0 { request } else { nil } }
             .sorted { ($0.high, $0.low) < ($1.high, $1.low) }
@@ -272,24 +275,25 @@ extension Waiters {
 // MARK: - Requests that are retried
 
 extension Waiters {
-    /// The rows for which requests wait to be retried, in a deterministic order.
+    /// The resources, such as queues, on which requests are waiting to be retried, in a deterministic order.
     var rows: [RowKey] {
         byTrigger.keys.compactMap { if case .row(let row) = $0 { row } else { nil } }
             .sorted { $0.bytes.lexicographicallyPrecedes($1.bytes) }
     }
 
-    /// Returns the deadline of a request that started at `start` and has just had an empty result.
+    /// Returns how long a request that just found no work may keep waiting. A retried request keeps its
+    /// original deadline; a new one counts from `start`.
     func waitDeadline(of handle: RequestHandle, _ plan: RetryPlan, since start: Instant) -> Instant {
         retrying.removeValue(forKey: handle) ?? start + plan.wait
     }
 
-    /// Ends the request on this connection, and returns whether it was a retry.
+    /// Forgets a request's retry in flight. Returns whether the request had one.
     @discardableResult func finishRetry(_ handle: RequestHandle) -> Bool {
         !retrying.isEmpty && retrying.removeValue(forKey: handle) != nil
     }
 
-    /// Removes and returns the oldest waiter on a row whose request satisfies `isEligible`, so that the
-    /// request can be retried.
+    /// Removes and returns the oldest request that waits on the resource `row` and satisfies `isEligible`, so
+    /// that it can be retried.
     func takeOldest(
         at row: RowKey, where isEligible: (WritePlan) -> Bool = { _ in true }
     ) -> (handle: RequestHandle, plan: WritePlan)? {
@@ -301,12 +305,12 @@ extension Waiters {
         return (waiter.handle, plan)
     }
 
-    /// Postpones the next retry for a row until `instant`.
+    /// Postpones retrying the requests that wait on the resource `row` until `instant`.
     func postpone(_ row: RowKey, to instant: Instant) {
         if byTrigger[.row(row)] != nil { postponed[row] = instant }
     }
 
-    /// Removes and returns the rows whose postponed retry is due, in a deterministic order.
+    /// Removes and returns the resources whose postponed retry is due, in a deterministic order.
     func takePostponed(at now: Instant) -> [RowKey] {
         guard !postponed.isEmpty else { return [] }
         let due = postponed.filter { $0.value <= now }.map(\.key)

@@ -46,8 +46,8 @@ final class WatchManager: LoopComponent {
     private var deadline: Instant {
         // `inout`, because reading the property would copy the table.
         func deadline(of table: inout WatchTable) -> Instant { table.deadline }
-        // Watches are paused while the revision history is incomplete. The replica has its own deadline for
-        // completing the history.
+        // Watches are paused while the revision history is incomplete, so they need no deadline. The replica
+        // schedules the work of completing that revision history.
         return core.node.replica.keyspace.isHistoryComplete ? deadline(of: &table) : .never
     }
 
@@ -71,12 +71,13 @@ final class WatchManager: LoopComponent {
             wall: staleness.bookmarkTime,
             into: &effects)
         performEffects()
-        // The response's head is still in the buffer, so a large first line has to wait for it.
+        // Report the still unsent response head to the watch table, because a large first line may have to
+        // wait until the head is sent.
         reportUnsent(on: handle)
     }
 
-    /// Sends the watches their new events. Watches read from the revision history, so nothing is sent until
-    /// that history is complete.
+    /// Sends new events to the watches. The events come from the revision history, so nothing is sent while
+    /// it is incomplete.
     private func sendDue() {
         guard !table.isEmpty, core.node.replica.keyspace.isHistoryComplete else { return }
         for token in table.takeReportRequests() { reportUnsent(on: RequestHandle(rawValue: token)) }
@@ -124,7 +125,8 @@ final class WatchManager: LoopComponent {
     /// Ends a watch whose chunk could not be written, because the connection is closed or too much is unsent.
     private func abort(_ handle: RequestHandle) {
         guard let format = table.format(of: handle.rawValue) else {
-            // The table has already finished the watch, and a clean end would hide the missing chunk.
+            // The watch table has already ended this watch. Close the connection, because ending the stream
+            // normally would hide the lost chunk from the client.
             guard transport.isStreaming(handle) else { return }
             transport.close(handle)
             return responder.notifyClosed(handle)

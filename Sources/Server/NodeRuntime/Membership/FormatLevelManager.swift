@@ -8,15 +8,16 @@ import WatchProtocol
 
 /// The highest format level that each member supports, as far as this node knows.
 struct MemberLevels {
-    /// The level and version that a peer's process reported.
+    /// The highest format level and the software version that a peer reported.
     struct Release: Equatable {
         var level: FormatLevel
-        /// The version, if it reported one.
+        /// The peer's software version, if it reported one.
         var version: String?
     }
 
     private let own: FormatLevel
-    /// Indexed like the node's links; nil if nothing is known about the peer's current process.
+    /// What each peer reported, in the order of the node's peer links; nil if the peer's current process has
+    /// not reported yet.
     private var peers: [Release?] { didSet { version += 1 } }
     /// Incremented on every change.
     private(set) var version = 0
@@ -26,7 +27,8 @@ struct MemberLevels {
         self.peers = [Release?](repeating: nil, count: peers)
     }
 
-    /// Records the level from the first request of a peer's process. `text` is nil if it sent none.
+    /// Records the format level that a peer reported in its first request after starting. `text` is nil if
+    /// the peer sent no level.
     mutating func record(_ text: String?, version: String? = nil, of index: Int) {
         let level = text.flatMap { UInt16($0) }.map { FormatLevel($0) } ?? .first
         peers[index] = Release(level: level, version: version)
@@ -38,17 +40,18 @@ struct MemberLevels {
     /// one.
     mutating func reorder(_ indices: [Int?]) { peers = indices.map { $0.flatMap { peers[$0] } } }
 
-    /// Forgets a peer's process, because the next one may run another release.
+    /// Forgets what a peer reported, because the peer may restart with another release.
     mutating func forget(_ index: Int) { peers[index] = nil }
 
-    /// The highest level that all members support; nil if any member's level is unknown.
+    /// The highest format level that all members support; nil if any member's level is unknown.
     var common: FormatLevel? {
         peers.contains(nil) ? nil : peers.compactMap { $0?.level }.reduce(own, min)
     }
 }
 
-/// Tracks the format level that each member supports. The leader raises the cluster's level once all support
-/// a higher one; an earlier release reports none, and so holds it back.
+/// Tracks the format level (the version of the disk and peer formats) that each member supports. The leader
+/// raises the cluster's level once all members support a higher one. A member that reports no level counts as
+/// level 1.
 final class FormatLevelManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -57,10 +60,10 @@ final class FormatLevelManager: LoopComponent {
     private(set) var levels: MemberLevels
     /// The format level recorded in the data directory.
     private(set) var persistedLevel: FormatLevel
-    /// The earliest time to check again whether the level can be raised.
+    /// The earliest time to check again whether the cluster's format level can be raised.
     private var nextAttempt = Instant.zero
-    /// Whether peers may run a release without peer authentication (format level 1). A node that started
-    /// empty is at level 1 itself, so it assumes this only after it has seen such a peer.
+    /// Whether a peer may run a release without peer authentication (format level 1). A node that started
+    /// empty is at level 1 whatever its peers run, so it sets this only after seeing such a peer.
     private(set) var mayHaveUnprovenPeers: Bool
 
     init(
@@ -99,7 +102,7 @@ final class FormatLevelManager: LoopComponent {
         return (isOwn ? [configuration.name] : []) + others.map { name(of: core.node.links[$0].id) }
     }
 
-    /// The level that this node, as leader, can propose now; nil if there is none.
+    /// The higher format level that this node, as leader, can propose now; nil if there is none.
     private var nextLevel: FormatLevel? {
         let agreed = core.node.replica.keyspace.agreedLevel
         guard agreed < configuration.maxFormatLevel, core.node.replica.raft.role == .leader,
@@ -108,12 +111,13 @@ final class FormatLevelManager: LoopComponent {
         return common
     }
 
-    /// When the level must next be persisted or raised.
+    /// When to try next to write the cluster's format level to disk, or to raise it.
     private var deadline: Instant {
         core.node.replica.keyspace.agreedLevel > persistedLevel || nextLevel != nil ? nextAttempt : .never
     }
 
-    /// Persists the agreed level and, on the leader, proposes the highest level that all members support.
+    /// Writes the cluster's format level to disk and, on the leader, proposes the highest level that all
+    /// members support.
     private func advance() {
         // Retry in a second if this fails.
         nextAttempt = now + .seconds(1)
@@ -123,8 +127,8 @@ final class FormatLevelManager: LoopComponent {
         if let nextLevel = nextLevel { submitter.submitInternal(.agree(nextLevel)) }
     }
 
-    /// Records the level in the data directory. Earlier releases then refuse to open it, because they could
-    /// misread it.
+    /// Records the format level in the data directory. Earlier releases, which could misread the directory,
+    /// then refuse to open it.
     private func persist(_ level: FormatLevel) {
         do throws(DataDirectoryError) {
             try DataDirectory.raiseLevel(to: level, in: configuration.dataDirectory, on: PosixDisk())

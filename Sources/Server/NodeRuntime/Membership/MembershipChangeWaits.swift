@@ -23,9 +23,10 @@ final class MembershipChangeWaits: LoopComponent {
         let deadline: Instant
     }
 
-    /// The maximum number of waits. Further requests get their status immediately.
+    /// The maximum number of waiting requests. Further requests get the change's current status immediately.
     private static let maxWaiting = 64
-    /// Polling keeps this rare wait off the path of other writes.
+    /// How often the waiting requests are checked. Membership changes are rare, and polling avoids adding a
+    /// check to every write.
     private static let interval = Instant.TimeAmount.milliseconds(10)
 
     private var waiting: [Wait] = []

@@ -70,7 +70,8 @@ final class MembershipManager: LoopComponent {
     private func update(with newPeer: ClusterMember? = nil) {
         appliedChanges = core.node.memberChanges
         let before = memberList.peers
-        // Keep linked peers that the state does not list yet, or no longer lists.
+        // Start from the replicated member list, but keep any peer that this node still has a link to, even
+        // if the list does not include it.
         var members = core.node.replica.members
         let isKnown = !members.isEmpty
         let others =
@@ -119,7 +120,7 @@ final class MembershipManager: LoopComponent {
         submitter.submitInternal(.act(AnyAction(BootstrapMembers { $0.members = members })))
     }
 
-    /// Notifies the removed members, so that their clients need not wait for them to find out.
+    /// Tells removed members of their removal, so that they can send their clients elsewhere without delay.
     private func notifyRemoved() {
         for old in departed {
             let envelope = core.node.envelope([], 0, to: old.id)
@@ -129,8 +130,8 @@ final class MembershipManager: LoopComponent {
         departed = []
     }
 
-    /// Accepts an unknown peer of this cluster; this node missed a membership change or lost its disk.
-    /// Returns false if the peer was removed or sent no URL.
+    /// Adds a peer of this cluster that this node does not know, because this node missed a membership change
+    /// or lost its disk. Returns false if the peer was removed or sent no URL.
     func addUnknownPeer(_ peer: NodeID, at url: String?) -> Bool {
         guard let url = url.flatMap({ ClusterMember.normalised(url: $0) }), core.node.acceptPeer(peer) else {
             return false

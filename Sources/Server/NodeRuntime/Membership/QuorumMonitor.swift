@@ -26,7 +26,8 @@ final class QuorumMonitor: EnvironmentAccess {
         self.lagTracker = lagTracker
     }
 
-    /// Returns a more specific detail for a problem than its catalogue entry has, if this node knows one.
+    /// Returns an error detail that is more specific than the default text for `code`, or nil if this node
+    /// has none.
     func detail(for code: ProblemCode) -> String? {
         switch code {
         case .noLeader, .noQuorum:
@@ -50,7 +51,8 @@ final class QuorumMonitor: EnvironmentAccess {
         var check = QuorumCheck(
             configuration: core.node.replica.raft.configuration, localID: memberList.localID,
             unreachable: unreachableMembers)
-        // Without a leader, only nodes that abstain report themselves as lagging.
+        // While there is no leader, a peer reports itself as lagging only if it abstains from voting, so
+        // count those peers as abstaining.
         if leader == nil { check.abstaining = lagTracker.reportedByPeers.subtracting([memberList.localID]) }
         if core.missingVote != nil { check.abstaining.insert(memberList.localID) }
         return check.failure { name(of: $0) }
@@ -68,8 +70,8 @@ final class QuorumMonitor: EnvironmentAccess {
         for link in core.node.links {
             let silence = now - max(link.lastContact ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            // A node without a leader is a follower only between election attempts, each of which contacts
-            // all peers. Its link states are therefore recent.
+            // A leaderless follower contacts all peers in each election attempt, so its link states are
+            // recent enough to use.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
             if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
         }
@@ -89,11 +91,12 @@ final class QuorumMonitor: EnvironmentAccess {
         guard case .coordinate(.act(let action)) = operation, let change = action.value as? ChangeMembers
         else { return nil }
         var list = core.node.replica.keyspace.memberList
-        // An invalid change is rejected when it is applied.
+        // Report no risk for an invalid change, because it will be rejected anyway when it is applied.
         guard (try? change.change(&list)) != nil else { return nil }
         let present = core.node.replica.raft.configuration.voters
         let voters = list.active.filter { $0.role == .voter }
-        // A new member gets its vote only after it has caught up.
+        // Count only current voters as missing. A new member becomes a voter only after it has caught up, so
+        // it cannot cost the quorum.
         let failing = core.node.links.filter(\.isFailing).map(\.id)
         let living = Set(datagrams.membership.liveMembers + [memberList.localID]).subtracting(failing)
         let missing = voters.filter { present.contains($0.id) && !living.contains($0.id) }

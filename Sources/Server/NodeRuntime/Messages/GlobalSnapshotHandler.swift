@@ -36,8 +36,8 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
     func resume(_ plan: LocalPlan, _ begun: GlobalSnapshotID?, _ waiter: Waiter, isOver: Bool) {
         var id = begun
         if id == nil, !isOver {
-            // A node that was wrongly declared dead refutes that within seconds, so leave out only nodes that
-            // have been dead for over five seconds.
+            // Exclude only nodes that gossip has considered dead for over five seconds. A node wrongly
+            // declared dead refutes that sooner.
             let members = datagrams.membership.view(at: now).members
             let absent = members.filter { $0.state > .suspect && now - $0.since > .seconds(5) }.map(\.id)
             id = datagrams.links.beginSnapshot(without: Set(absent), at: now)
@@ -53,7 +53,7 @@ final class GlobalSnapshotHandler: EnvironmentAccess {
                 waiter.handle, .overloaded, plan.traits,
                 detail: "timed out waiting for other snapshots to finish")
         }
-        // Another client may be waiting to start its own snapshot.
+        // Wake the waiting requests, because another client may be waiting to start its own snapshot.
         waiters.needsRecheck = true
         var status = nodeStatus()
         let registered = record.missing.isEmpty ? [] : core.node.replica.keyspace.participants(limit: .max)

@@ -11,9 +11,9 @@ import Store
 /// Tracks which logged messages (inbox messages stored in the replicated state) have been reported to the
 /// global snapshots in progress.
 private struct LoggedProgress {
-    /// Messages up to this number are not reported.
+    /// Messages numbered up to this value are not reported to the global snapshots.
     var floor: UInt64
-    /// The newest reported message of each inbox.
+    /// The number of the newest reported message in each inbox.
     var last: [String: UInt64] = [:]
 }
 
@@ -26,7 +26,8 @@ final class GlobalSnapshotRecorder: LoopComponent {
     private let datagrams: DatagramTransport
     private let clocks: ClockService
     private let directory: ParticipantDirectory
-    /// The logged messages reported to the global snapshots in progress; nil if there are none.
+    /// Tracks which messages stored in the replicated state were reported to the global snapshots; nil if no
+    /// snapshot is in progress.
     private var loggedProgress: LoggedProgress?
 
     init(
@@ -65,8 +66,8 @@ final class GlobalSnapshotRecorder: LoopComponent {
         if datagrams.links.hasCompletedSnapshot { waiters.needsRecheck = true }
     }
 
-    /// Returns the published states and pending messages of this node and its participants; nil if they are
-    /// too large.
+    /// Encodes the published states and pending messages of this node and of the participants (named clients)
+    /// that it hosts; nil if they are too large.
     private func pieces(for id: GlobalSnapshotID) -> [[UInt8]]? {
         var pieces = GlobalSnapshotChunker(maxBytes: datagrams.links.snapshots.options.maxBytes)
         let own = configuration.name
@@ -89,14 +90,15 @@ final class GlobalSnapshotRecorder: LoopComponent {
         return pieces.take()
     }
 
-    /// Called after the state was replaced, when the logged messages of any local inbox may have changed.
+    /// Rechecks the stored messages of every local inbox for global snapshots. Called after the whole
+    /// replicated state was replaced.
     func recordAllLogged() {
         guard loggedProgress != nil else { return }
         for name in directory.localNames { recordLogged(in: name) }
     }
 
-    /// Called when a local inbox's logged messages change. Reports those that were sent before a snapshot in
-    /// progress to that snapshot.
+    /// Called when a local inbox's messages in the replicated state change. Reports to each global snapshot
+    /// in progress the messages that were sent before it.
     func recordLogged(in inbox: String) {
         guard var progress = loggedProgress else { return }
         let last = progress.last[inbox] ?? progress.floor
@@ -109,7 +111,8 @@ final class GlobalSnapshotRecorder: LoopComponent {
         datagrams.links.recordForSnapshots(messages, to: inbox)
     }
 
-    /// Called when all committed entries have been applied, which snapshots may be waiting for.
+    /// Reports the applied index to the global snapshots in progress, which may be waiting for it. Called
+    /// once all committed entries are applied.
     private func recordAppliedIndex() {
         guard loggedProgress != nil else { return }
         datagrams.links.recordApplied(core.node.replica.keyspace.appliedIndex)

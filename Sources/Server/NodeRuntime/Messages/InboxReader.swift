@@ -8,9 +8,9 @@ import Store
 
 /// A reader's position in an inbox.
 struct InboxCursor {
-    /// The number of the last logged message.
+    /// The number of the last message read from the replicated state.
     var number: UInt64 = 0
-    /// The sequence number of the last in-memory message.
+    /// The sequence number of the last message read from this node's memory.
     var order: UInt64 = 0
 }
 
@@ -18,12 +18,12 @@ struct InboxCursor {
 struct InboxBatch {
     var logged: [LoggedMessage] = []
     var inMemory: [Inbox.Message] = []
-    /// The logged and in-memory messages together, in their API representation.
+    /// The messages of both `logged` and `inMemory`, in their API representation.
     var items: [NodeStatus.InboxItem] = []
 }
 
-/// Reads and acknowledges the messages in a local inbox. Logged messages are stored in the replicated state,
-/// so removing them takes a command.
+/// Reads and acknowledges the messages in a local inbox. "Logged" messages are stored in the replicated
+/// state, so removing them requires a Raft write.
 final class InboxReader: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -68,7 +68,8 @@ final class InboxReader: EnvironmentAccess {
         status.inboxDepth = depth(of: name)
     }
 
-    /// Returns the next matching messages of an inbox for delivery, logged ones first.
+    /// Returns the next matching messages of an inbox: first those stored in the replicated state, then those
+    /// in memory.
     func next(
         in name: String, _ query: InboxQuery, after last: InboxCursor = InboxCursor(), limit: Int
     ) -> InboxBatch {
@@ -106,7 +107,8 @@ final class InboxReader: EnvironmentAccess {
             - inboxes.pendingRemovals(from: name).count
     }
 
-    /// Consumes one message, or all messages up to it, and returns their number.
+    /// Removes the message `id` from an inbox, and with `andAllBefore` all earlier ones too. Returns how many
+    /// were removed.
     func acknowledge(_ id: String, of participant: String, andAllBefore: Bool) -> Int {
         let name = directory.inboxName(participant)
         guard let order = inboxes[name].order(of: id) else { return 0 }
@@ -115,7 +117,8 @@ final class InboxReader: EnvironmentAccess {
         return taken.count
     }
 
-    /// Returns the first matching logged messages of an inbox, excluding those that are being removed.
+    /// Returns an inbox's first matching messages from the replicated state, excluding those that are being
+    /// removed.
     private func loggedMessages(
         in name: String, _ query: InboxQuery, after last: UInt64 = 0, limit: Int
     ) -> [LoggedMessage] {
@@ -126,8 +129,9 @@ final class InboxReader: EnvironmentAccess {
         }
     }
 
-    /// Called before logged messages are delivered. Merges their senders' clocks. If a message was sent after
-    /// its sender recorded a global snapshot, this node first records its own state for that snapshot.
+    /// Merges the senders' clocks before messages from the replicated state are delivered. If a message was
+    /// sent after its sender recorded a global snapshot, this node first records its own state for that
+    /// snapshot.
     private func observeSenders(_ messages: [LoggedMessage]) {
         for message in messages {
             let context = LoggedContext(message.context)
@@ -142,8 +146,8 @@ final class InboxReader: EnvironmentAccess {
         snapshotRecorder.recordPending()
     }
 
-    /// Proposes the removal of logged messages from an inbox. The messages are hidden meanwhile, and reappear
-    /// if the removal fails.
+    /// Proposes removing inbox messages from the replicated state. The messages are hidden meanwhile, and
+    /// reappear if the removal fails.
     private func removeLogged(
         _ numbers: [UInt64], from name: String, for client: (handle: RequestHandle, plan: LocalPlan)?
     ) {
@@ -156,8 +160,8 @@ final class InboxReader: EnvironmentAccess {
             on: client?.handle)
     }
 
-    /// Proposes the removal of the logged message with this ID, or of all up to it, and responds once that is
-    /// applied. Returns false if there is no such message.
+    /// Proposes removing the message `id` (with `andAllBefore`, all earlier ones too) from the replicated
+    /// state, and responds once that is applied. Returns false if there is no such message.
     func acknowledge(
         logged id: String, of participant: String, andAllBefore: Bool, for plan: LocalPlan,
         on handle: RequestHandle

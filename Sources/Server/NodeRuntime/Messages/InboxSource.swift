@@ -45,8 +45,8 @@ final class InboxSource: StreamSource {
         return chunk
     }
 
-    /// Messages are consumed only after the write succeeded, so that unsent ones stay available to other
-    /// clients.
+    /// Removes the messages just sent from the inbox. Doing so only after a successful write leaves unsent
+    /// messages available to other clients.
     func didSend() {
         guard !pending.items.isEmpty else { return }
         cursor.number = pending.logged.last?.number ?? cursor.number

@@ -3,7 +3,7 @@ import Clocks
 import Primitives
 import Replication
 
-/// The messages for one participant that have not been consumed yet.
+/// The unconsumed messages for one participant (a named client or a node).
 struct Inbox {
     /// The maximum number of messages.
     static let limit = 10_000
@@ -17,10 +17,10 @@ struct Inbox {
         var arrived: WallTime
         /// The sequence number within this inbox.
         var order: UInt64
-        /// The send timestamps, as far as they are known.
+        /// The sender's logical timestamps for this message, as far as they are known.
         var stamp = Stamp()
-        /// The node that sent it over a link, which gets a receipt when it is consumed; nil if it was
-        /// broadcast, sent locally, or sent in a peer request.
+        /// The node that sent this message over a datagram link, and that gets a receipt when the message is
+        /// consumed. Nil if the message was broadcast, sent locally, or sent in a peer request.
         var origin: NodeID?
         /// Whether the same message was already in the inbox.
         var isDuplicate = false
@@ -104,7 +104,7 @@ struct Inbox {
     }
 }
 
-/// A participant's published state and its recent predecessors.
+/// The current and recent states that a participant (a named client) has published.
 struct StateHistory {
     /// The maximum number of states, and their maximum size in bytes excluding the current one.
     static let maxStates = 100, byteLimit = 64 << 10
@@ -129,17 +129,18 @@ struct StateHistory {
     }
 }
 
-/// The inboxes and published states of this node and of the participants whose home it is. They are kept only
-/// in memory, within ``capacity``. A message that does not fit is rejected, and its sender is notified.
+/// The inboxes and published states of this node and of the participants (named clients) that it hosts. They
+/// are kept only in memory, within ``capacity``. A message that does not fit is rejected, and its sender is
+/// notified.
 ///
-/// Only the node loop uses it.
+/// Only the node loop uses this class.
 final class Inboxes {
     /// The upper bound on the total size of all inboxes and states in bytes, regardless of available memory.
     static let byteLimit = 256 << 20
 
     /// The outcome of a received message.
     enum Outcome: UInt8 {
-        /// The participant consumed it.
+        /// The recipient consumed the message.
         case removing = 0
         /// The inbox was full.
         case full = 1
@@ -152,7 +153,8 @@ final class Inboxes {
     private var states: [String: StateHistory] = [:]
     let capacity: Int
     private(set) var byteCount = 0
-    /// The numbers of the logged messages whose removal is being committed, by inbox.
+    /// For each inbox, the numbers of the messages whose removal from the replicated state is being
+    /// committed.
     private var removing: [String: Set<UInt64>] = [:]
     /// Identifies a message in an inbox.
     private struct MessageKey: Hashable {
@@ -182,7 +184,8 @@ final class Inboxes {
 
     /// Adds a message to an inbox. Returns false if it does not fit.
     ///
-    /// A broadcast evicts the oldest broadcast instead, because its sender can't be told of a rejection.
+    /// A broadcast message that does not fit evicts the oldest broadcast message instead, because a
+    /// broadcast's sender can't be notified of a rejection.
     func put(
         _ content: InboxMessage, into name: String, _ stamp: Stamp = Stamp(), from origin: NodeID? = nil,
         mayRepeat: Bool = false, at wall: WallTime
@@ -205,8 +208,8 @@ final class Inboxes {
         return changed
     }
 
-    /// Counts a delivery attempt for each message and returns the totals. Counts are dropped for messages
-    /// that this delivery consumes, and all are dropped if there are too many.
+    /// Counts a delivery attempt for each message and returns each one's total. A message's counter is
+    /// dropped when this delivery consumes it. All counters are dropped if there are too many.
     func recordAttempts(_ ids: [RequestID], of name: String, consumes takes: Bool) -> [Int] {
         if takes, attempts.isEmpty { return ids.map { _ in 1 } }
         if attempts.count + ids.count > Self.maxTrackedAttempts { attempts.removeAll() }
@@ -228,7 +231,8 @@ final class Inboxes {
         self[name].hasCapacity(for: content) && byteCount + Inbox.byteCount(of: content) <= capacity
     }
 
-    /// Returns the first inbox that can't hold all its messages, or nil if all fit.
+    /// Returns the name of the first inbox that has no space for the messages in `contents` addressed to it,
+    /// or nil if all fit.
     func firstFull(for contents: [InboxMessage]) -> String? {
         var (counts, bytes): ([String: Int], [String: Int]) = ([:], [:])
         return contents.first { content in

@@ -126,8 +126,8 @@ final class MessageReceiver: LoopComponent {
             from: stampedMessage.message.recipient.isEmpty ? nil : peer, mayRepeat: mayRepeat)
     }
 
-    /// Called when a participant is added, removed or moved. Drops its local inbox and state unless this node
-    /// is its home.
+    /// Called when a participant is added, removed or moved. Drops the participant's local inbox and state
+    /// unless this node still hosts it.
     func participantChanged(_ name: String) {
         guard directory.home(of: name) != memberList.localID else { return }
         settle(inboxes.close(name), in: name, .absent)
@@ -135,8 +135,8 @@ final class MessageReceiver: LoopComponent {
         inboxes.markChanged(name)
     }
 
-    /// Called after the state was replaced. Infers the outcome of each logged message from whether it still
-    /// exists.
+    /// Called after a snapshot replaced the replicated state. Infers the outcome of each message sent through
+    /// the Raft log from whether it is still in its inbox.
     func stateReplaced() {
         snapshotRecorder.recordAllLogged()
         for (number, inbox, until) in outbox.expectedLogged

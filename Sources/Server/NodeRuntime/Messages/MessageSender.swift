@@ -64,8 +64,8 @@ final class MessageSender: EnvironmentAccess {
         )
     }
 
-    /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless
-    /// `isCurrent` is set.
+    /// Sends a message. If a recipient is unknown, the node first catches up with the leader, unless it has
+    /// just done so (`isCurrent`).
     func send(_ plan: MessagePlan, on handle: RequestHandle, isCurrent: Bool) {
         let user = permissions.user(on: handle)
         if let record = plan.idempotencyKey.flatMap({ outbox.record(under: $0.key, by: user) }) {
@@ -132,8 +132,8 @@ final class MessageSender: EnvironmentAccess {
             return responder.send(handle, response)
         }
         let trace = tracer.trace(of: handle)
-        // The error can be ignored: `post` throws only for an overlong message, and only in delivery modes
-        // that batches never use.
+        // Ignoring the error is safe: `post` throws only for an overlong message, in delivery modes that a
+        // multi-message request never uses.
         let records = zip(plans, known).compactMap { plan, known in
             known ?? (try? post(plan, by: user, trace))
         }
@@ -148,8 +148,9 @@ final class MessageSender: EnvironmentAccess {
         return names.first { directory.home(of: $0) == nil }
     }
 
-    /// Sends a message to all its recipients. If the message is part of a participant's atomic step,
-    /// `stepStamp` holds that step's clocks. Throws only if the message is too long.
+    /// Sends a message to all its recipients. Throws only if the message is too long. If the message belongs
+    /// to a participant's atomic step (consume, publish state, send), `stepStamp` holds that step's
+    /// timestamps.
     func post(
         _ plan: MessagePlan, by user: String?, _ trace: TraceContext?, _ stepStamp: Stamp? = nil
     ) throws(LinkRejection) -> MessageRecord {
@@ -197,8 +198,8 @@ final class MessageSender: EnvironmentAccess {
         return record
     }
 
-    /// Sends a message to one node. Returns its state and the numbers under which the link will report its
-    /// outcome.
+    /// Sends a message to one node. Returns the delivery state, and the fragment numbers that identify the
+    /// message in the link's outcome reports.
     private func transmit(
         _ stampedMessage: StampedMessage, _ plan: MessagePlan, to destination: NodeID
     ) throws(LinkRejection) -> (state: MessageRecord.State, numbers: [UInt64]) {
@@ -217,8 +218,8 @@ final class MessageSender: EnvironmentAccess {
             bytes = stampedMessage.encoded(within: maxBytes)
             if bytes.count > maxBytes {
                 guard plan.delivery == .unreliable else { throw .tooLong }
-                // A message too large for a datagram goes in a peer request, also at most once. But peer
-                // requests cannot carry snapshot IDs.
+                // A message too large for a datagram is sent in an HTTP peer request, still at most once.
+                // That works only without global snapshot IDs, which a peer request cannot carry.
                 if stampedMessage.snapshots.isEmpty {
                     guard let index = core.node.linkIndex(destination),
                         core.node.links[index].canQueueBestEffort
@@ -261,8 +262,8 @@ final class MessageSender: EnvironmentAccess {
             handle, responder.nativeAPI.render(broadcast: plan, outcome: outcome, context: context))
     }
 
-    /// Adds this node's clocks, and the IDs of the global snapshots for which it has recorded its state, to a
-    /// message before that is proposed to the log.
+    /// Prepares a message write for the Raft log. Attaches this node's logical timestamps, and the IDs of the
+    /// global snapshots for which the node has recorded its state.
     func stamped(_ plan: WritePlan) -> WritePlan {
         clocks.tick()
         let stamp = memberList.peerStamp(clocks.stamp)
@@ -273,7 +274,8 @@ final class MessageSender: EnvironmentAccess {
         return plan
     }
 
-    /// A message's delivery record, if the caller sent the message or may read all of its recipients.
+    /// Returns a message's delivery record, if the caller sent the message or has read permission for all of
+    /// its recipients.
     private func readableRecord(_ id: RequestID, on handle: RequestHandle) -> MessageRecord? {
         guard let record = outbox.record(id) else { return nil }
         let isOwn = record.user == permissions.user(on: handle)
@@ -294,14 +296,16 @@ extension MessagePlan {
         case (.unreliable, _): .fairLoss
         case (.stubborn, _): .stubborn
         case (.reliable, .fifo): .fifo
-        // Logged messages do not use links.
+        // The value for `.logged` is unused, because those messages travel through the Raft log rather than
+        // over links.
         case (.reliable, _), (.logged, _): .perfect
         }
     }
 }
 
 extension BroadcastAbstraction {
-    /// The link layer's kind. Atomic broadcast has none, because it uses the log.
+    /// The corresponding broadcast kind in the link layer. Atomic broadcast has none, because it goes through
+    /// the Raft log.
     fileprivate var kind: BroadcastKind {
         switch self {
         case .bestEffort: .bestEffort

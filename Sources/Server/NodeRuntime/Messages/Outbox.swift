@@ -16,7 +16,7 @@ final class Outbox {
         var number: UInt64
     }
 
-    /// Each user has its own idempotency keys.
+    /// An idempotency key and its user. Keys of different users do not collide.
     private struct Key: Hashable {
         var user: String?
         var key: String
@@ -29,7 +29,7 @@ final class Outbox {
     /// The unacknowledged fragments of each message, by recipient. Fragments of stubborn messages (repeated
     /// until stopped) stay listed.
     private var unacknowledged: [RequestID: [Int: [UInt64]]] = [:]
-    /// The logged messages that are still in an inbox, by number.
+    /// The messages sent through the Raft log that are still in an inbox, by message number.
     private var logged: [UInt64: (id: RequestID, place: Int)] = [:]
     private var loggedNumbers: [RequestID: [UInt64]] = [:]
     /// The latest message under each idempotency key.
@@ -42,8 +42,8 @@ final class Outbox {
 
     func record(_ id: RequestID) -> MessageRecord? { records[id] }
 
-    /// Returns the message sent under an idempotency key, unless no recipient accepted it, in which case the
-    /// client may retry.
+    /// Returns the record of the message sent with this idempotency key. Returns nil if no recipient accepted
+    /// the message, so that the client can send it again.
     func record(under key: String, by user: String? = nil) -> MessageRecord? {
         guard let record = keys[Key(user: user, key: key)].flatMap({ records[$0] }),
             record.recipients.contains(where: { $0.state != .refused && $0.state != .unknown })
@@ -116,14 +116,16 @@ final class Outbox {
         else {
             return []
         }
-        // The link reports no outcome for a stopped fragment.
+        // Stop tracking these fragments now, because the link reports no outcome once their retransmission is
+        // stopped.
         for number in numbers { inFlight[FragmentID(peer: peer, number: number)] = nil }
         return numbers
     }
 
     // MARK: Logged messages
 
-    /// Adds the record of a logged message, with its number in each recipient's inbox.
+    /// Adds the record of a message sent through the Raft log. `deliveries` gives its number in each
+    /// recipient's inbox.
     func add(_ record: MessageRecord, _ deliveries: [LoggedDelivery], by user: String? = nil) {
         var record = record
         record.user = user
@@ -135,13 +137,14 @@ final class Outbox {
         }
     }
 
-    /// Records that a logged message has left its inbox.
+    /// Records that a message sent through the Raft log has left its inbox.
     func end(logged number: UInt64, wasTaken: Bool, at wall: WallTime) {
         guard let (id, index) = logged.removeValue(forKey: number) else { return }
         transition(id, index, to: wasTaken ? .acked : .expired, at: wall)
     }
 
-    /// The logged messages believed to be in an inbox, with their number, inbox and expiry.
+    /// The messages sent through the Raft log that are believed to be still in an inbox, each with its
+    /// number, inbox and expiry.
     var expectedLogged: [(number: UInt64, inbox: String, until: WallTime)] {
         logged.compactMap { number, at in
             records[at.id].map { (number, $0.recipients[at.place].inbox, $0.until) }

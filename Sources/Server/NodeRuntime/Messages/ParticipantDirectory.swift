@@ -36,7 +36,7 @@ final class ParticipantDirectory: EnvironmentAccess {
         return home == memberList.localID ? .local : .remote(node: member.name, url: member.clientURL)
     }
 
-    /// The names of this node and of the participants whose home it is.
+    /// The names of this node and of the participants (named clients) that it hosts.
     var localNames: [String] {
         let participants = core.node.replica.keyspace.participants(limit: .max)
         return [configuration.name]

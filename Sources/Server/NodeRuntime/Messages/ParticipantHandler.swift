@@ -10,7 +10,8 @@ import Store
 import WAL
 import WatchProtocol
 
-/// Serves requests for the inbox, the state and the atomic steps of a participant that lives on this node.
+/// Serves requests for a participant (a named client) hosted on this node: its inbox, its published state,
+/// and atomic steps that consume, publish and send together.
 final class ParticipantHandler: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -99,8 +100,8 @@ final class ParticipantHandler: EnvironmentAccess {
         return true
     }
 
-    /// Performs a step of a participant whose home is this node. All preconditions are checked before
-    /// anything changes.
+    /// Performs a local participant's atomic step: consuming messages, publishing a state and sending
+    /// messages. All preconditions are checked before anything changes.
     private func perform(
         _ step: ParticipantStep, on handle: RequestHandle
     ) throws(StepError) -> StepOutcome {
@@ -115,8 +116,8 @@ final class ParticipantHandler: EnvironmentAccess {
         (outcome.stamp, outcome.consumedCount) = (memberList.peerStamp(clocks.stamp), taken.count)
         let trace = tracer.trace(of: handle)
         try check(step, outcome.stamp, trace)
-        // Errors can be ignored: only a message that must fit in one datagram can fail here, and reliable
-        // messages have no such limit.
+        // Ignoring errors is safe: `post` fails only for a message that must fit in one datagram, and a step
+        // sends only reliable messages, which have no such limit.
         outcome.sent = step.messages.compactMap {
             try? messageSender.post($0, by: permissions.user(on: handle), trace, outcome.stamp).id
         }
@@ -155,8 +156,9 @@ final class ParticipantHandler: EnvironmentAccess {
         guard inboxes.hasCapacity(for: count) else { throw .memoryLimitReached }
     }
 
-    /// Returns a participant's state at a time. The clocks are first advanced past that time, so that the
-    /// result cannot change and reads of all participants at one time are consistent.
+    /// Returns a participant's state at a hybrid clock time. This node's clock is first advanced past that
+    /// time, so that no later state can get an earlier timestamp. Reads of all participants at one time are
+    /// therefore consistent.
     private func state(of name: String, at time: HybridTime) throws(PastStateError) -> ParticipantState? {
         do throws(ClockError) {
             try clocks.observe(Stamp(hybrid: time))
@@ -177,7 +179,8 @@ final class ParticipantHandler: EnvironmentAccess {
         return inboxes.publish(ParticipantState(json: json, time: wall, stamp: clocks.stamp), of: name)
     }
 
-    /// Completes a removal of logged messages. `code` is the error if it failed.
+    /// Completes the removal of inbox messages from the replicated state. `code` is the error if the removal
+    /// failed.
     func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, _ code: ProblemCode?) {
         inboxes.endRemoval(removal.numbers, from: removal.inbox)
         if code != nil { inboxes.markChanged(removal.inbox) }

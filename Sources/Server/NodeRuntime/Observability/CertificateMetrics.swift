@@ -49,7 +49,7 @@ struct CertificateMetrics {
 }
 
 extension TLSCredentials {
-    /// The input of the doctor's certificate findings.
+    /// Returns the certificate checks for `parley doctor`.
     func stats(hasPeers: Bool) -> [any DiagnosticCheck] {
         var stats: [any DiagnosticCheck] = expiries.map { expiry in
             let kind: CertificateStats.Kind =

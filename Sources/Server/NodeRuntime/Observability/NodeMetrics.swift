@@ -47,8 +47,8 @@ final class NodeMetrics {
     private let faults: FaultMetrics
     private let backups: BackupMetrics
     private var lastLeader: NodeID?
-    /// The entry whose commit latency is being measured, and when it was sent to the log. Only one is
-    /// measured at a time.
+    /// The log entry whose commit latency is being measured, and when it was submitted to the write-ahead
+    /// log. Only one entry is measured at a time.
     private var timed: (index: LogIndex, since: Instant)?
 
     /// Bytes of the log on disk.
@@ -129,7 +129,8 @@ final class NodeMetrics {
         status = StatusMetrics(&metrics)
         faults = FaultMetrics(&metrics)
         backups = BackupMetrics(&metrics)
-        // Register the most common routes at startup, so that a rate query sees their first error.
+        // Export the counters of the most common routes as zero from startup. Otherwise Prometheus's `rate()`
+        // would miss their first error.
         for route in RouteIndex.all where Self.preregisteredRoutes.contains(route.entry.pattern) {
             _ = register(RouteKey(route: route, method: route.entry.method, status: 200))
         }
@@ -137,7 +138,7 @@ final class NodeMetrics {
 
     private static let preregisteredRoutes: Set<String> = ["/kv/{key...}", "/txn"]
 
-    /// Records the comparisons of states, and whether the node is out of service.
+    /// Records the results of comparing the replicas' states, and whether the node is out of service.
     func record(_ stats: ConsistencyStats, count: UInt64, _ reason: OutOfService?) {
         consistency.set(stats, count: count, reason, in: &metrics)
     }
@@ -208,7 +209,7 @@ final class NodeMetrics {
     /// Counts writes that were forwarded to the leader.
     func recordForwarded(_ count: Int) { metrics.increment(forwards, by: UInt64(count)) }
 
-    /// Counts a batch that a peer rejected.
+    /// Counts a batch of messages that a peer rejected.
     func recordPeerRejection() { metrics.increment(peerRejections) }
 
     /// Counts entries submitted to the log and, on the leader, starts timing their commit.

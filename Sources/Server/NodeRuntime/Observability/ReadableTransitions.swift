@@ -7,7 +7,7 @@ final class ReadableTransitions: StreamableLog {
     static let topic = StreamTopic.transitions
 
     private let log: TransitionLog
-    /// Returns nil while authentication is off.
+    /// Returns an authorizer with the caller's current permissions; nil while authentication is off.
     private let authorizer: () -> Authorizer?
 
     init(_ log: TransitionLog, authorizer: @escaping () -> Authorizer?) {

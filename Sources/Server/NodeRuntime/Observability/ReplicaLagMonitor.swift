@@ -12,11 +12,12 @@ struct ReplicaLagMonitor {
     private struct CommitSample {
         var commit: LogIndex
         var time: Instant
-        /// The time of the last sample that the peer has reached; nil if it has reached none yet.
+        /// The time of the newest commit index sample that the peer's log has caught up with; nil if there is
+        /// none yet.
         var reached: Instant?
     }
 
-    /// On the leader: the sample that each peer must reach next.
+    /// On the leader: for each peer, the commit index sample that its log must catch up with next.
     private var samples: [NodeID: CommitSample] = [:]
     /// On the leader: the lagging peers.
     private(set) var lagging: Set<NodeID> = []

@@ -14,7 +14,8 @@ final class ReplicaLagTracker: EnvironmentAccess {
         self.core = core
     }
 
-    /// The current view of the followers; empty unless this node leads.
+    /// Updates and returns the followers' replication lag. The result lists no followers unless this node is
+    /// the leader.
     func refresh() -> ReplicaLagMonitor {
         copies.update(at: core.node.replica.raft.peers, commit: core.node.replica.raft.commit, now: now)
         return copies

@@ -32,7 +32,7 @@ final class RequestTracer: LoopComponent {
 
     func trace(of handle: RequestHandle) -> TraceContext? { traced.isEmpty ? nil : traced[handle]?.trace }
 
-    /// Marks a request as waiting on purpose, so that its duration causes no warning.
+    /// Marks a request as deliberately waiting, such as a long poll, so that it is not logged as slow.
     func markParked(_ handle: RequestHandle) { traced[handle]?.isHeld = true }
 
     /// Logs the delivery of a traced message, and returns the message with this node's span.

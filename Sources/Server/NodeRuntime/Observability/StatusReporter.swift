@@ -80,7 +80,8 @@ final class StatusReporter: EnvironmentAccess {
         return status
     }
 
-    /// The first failing `/readyz` check that means that this node's state may be stale.
+    /// Why this node's state may be stale, taken from the first relevant `/readyz` check that fails; nil if
+    /// none does.
     var reasonNotCurrent: String? {
         status().checks.first {
             !$0.isPassing && $0.probes.contains(.readyz) && !["disk", "vote", "draining"].contains($0.name)
@@ -88,8 +89,8 @@ final class StatusReporter: EnvironmentAccess {
     }
 }
 
-/// A copy of the event loop's state, for status requests. Reading these many fields directly from noncopyable
-/// values took minutes to compile, so they are copied once.
+/// A copy of the event loop's state, for status requests. The fields are copied once, because code that read
+/// them all directly from noncopyable values took minutes to compile.
 private struct NodeView {
     let node: Node
     let configuration: NodeConfiguration
@@ -209,8 +210,8 @@ private struct NodeView {
         }
     }
 
-    /// A peer is suspect after two minimum election timeouts of silence, and dead after six. Followers rarely
-    /// contact each other, so between them only failed requests count.
+    /// Returns a peer's liveness: suspect after two election timeouts of silence, and dead after six.
+    /// Followers rarely contact each other, so a follower judges another follower only by failed requests.
     private func aliveness(of link: PeerLink) -> NodeStatus.Member.Liveness {
         let hasContact = node.replica.raft.role == .leader || memberList.name(of: link.id) == leaderHint?.name
         guard hasContact || link.isFailing else { return .alive }

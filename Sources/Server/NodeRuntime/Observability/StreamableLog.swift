@@ -11,7 +11,7 @@ protocol StreamableLog: AnyObject {
     static var topic: StreamTopic { get }
     /// The position of the last record. Positions are strictly increasing.
     var lastPosition: UInt64 { get }
-    /// Returns the position up to which matching records were dropped.
+    /// Returns the position up to which records matching `query` have been evicted from the log.
     func dropped(_ query: Query) -> UInt64
     /// Returns up to `limit` lines after a position, stopping at about `bytes` bytes.
     func chunk(
@@ -32,8 +32,8 @@ struct LogChunk {
         (self.lines, self.count, self.position, self.hasMore) = (lines, count, position, hasMore)
     }
 
-    /// Renders the found records, stopping at about `bytes` bytes. `isCut` means that more records match;
-    /// `lastPosition` is the end of the log.
+    /// Renders the records in `found`, stopping at about `bytes` bytes. `isCut` means that more records match
+    /// than `found` holds. `lastPosition` is the end of the log.
     init<Record>(
         _ found: (records: [Record], isCut: Bool), upTo lastPosition: UInt64, bytes: Int,
         _ id: (Record) -> TransitionID, _ line: (Record) -> [UInt8]
@@ -76,7 +76,7 @@ final class LogSource<Log: StreamableLog>: StreamSource {
     func next(limit: Int) -> StreamChunk {
         defer { isNew = false }
         guard hasMissed || position < log.lastPosition else { return StreamChunk() }
-        // Records were dropped while the client was not reading.
+        // If unread records were evicted from the log, the client must be told that it has missed some.
         if !isNew, position < log.dropped(query) { hasMissed = true }
         let found = log.chunk(
             query, after: position, limit: min(64, limit), bytes: Streams.maxUnsentBytes, format, api)

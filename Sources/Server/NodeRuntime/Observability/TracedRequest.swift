@@ -10,7 +10,7 @@ import Replication
 
 /// A request in flight that carries a trace context.
 struct TracedRequest {
-    /// A request that takes longer counts as slow, unless the client asked to wait.
+    /// A request that takes longer than this counts as slow, unless the client asked to wait.
     static let slowThreshold = Instant.TimeAmount.seconds(1)
 
     /// The trace, with this node's span.

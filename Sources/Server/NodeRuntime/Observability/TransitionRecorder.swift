@@ -54,8 +54,9 @@ final class TransitionRecorder: EnvironmentAccess {
         record(entry)
     }
 
-    /// Returns the permission required to read a task's transition. The task's kind is looked up only if
-    /// there are users. If the kind is unknown, permission to read all tasks is required.
+    /// Returns the permission required to read a task's transition, which depends on the task's kind. The
+    /// kind is looked up only if the cluster has users. An unknown kind requires permission to read all
+    /// tasks.
     private func permissionToRead(_ task: TaskID) -> RequiredPermission {
         let kind =
             core.node.replica.keyspace.access.isBootstrapped

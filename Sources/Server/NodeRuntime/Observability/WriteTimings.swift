@@ -1,5 +1,5 @@
-// Write latency breakdown for `?explain`. Other writes are not measured: the owner checks `isEmpty` before it
-// reads the clock.
+// Write latency breakdown for `?explain`. Writes without `?explain` are not timed: callers check `isEmpty`
+// before reading the clock.
 import API
 import Consensus
 import Primitives
@@ -34,8 +34,8 @@ struct WriteTimings {
     /// Starts timing a client's write.
     mutating func begin(_ id: RequestID, at now: Instant) { byRequest[id] = Times(arrived: now) }
 
-    /// Records entries submitted to the local disk: this node's proposals if it is the leader, else the
-    /// leader's.
+    /// Records that entries were submitted to the local disk: this node's own proposals if it is the leader,
+    /// or else entries received from the leader.
     mutating func recordPersist(_ persist: Persist, isLeader: Bool, at now: Instant) {
         for entry in persist.entries where entry.kind == .command {
             guard let id = Command.requestID(of: entry.payload), var times = byRequest[id] else { continue }
@@ -78,8 +78,8 @@ struct WriteTimings {
 extension WriteTimings.Times {
     typealias Stage = ResponseContext.Explanation.Stage
 
-    /// Returns the measured stages. A forwarded write has one stage until this node learns of its commit.
-    /// Stages are consecutive, except that `fsync` overlaps `replicate`.
+    /// Returns the write's timed stages. They are consecutive, except that `fsync` overlaps `replicate`. For
+    /// a forwarded write, the time until this node learns of the commit is a single stage.
     ///
     /// `committed` is the commit time to use if none was recorded; nil if the write is not known to be
     /// committed.

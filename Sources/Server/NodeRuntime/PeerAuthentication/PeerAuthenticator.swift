@@ -7,8 +7,8 @@ import Replication
 import Store
 import WatchProtocol
 
-/// All inputs of peer authentication. The event loop compares them with the previous values to detect cheaply
-/// whether an update is needed.
+/// The values that peer authentication depends on. The event loop compares them with the previous values to
+/// detect cheaply whether an update is needed.
 struct PeerAuthenticationInputs: Equatable {
     var keyring = -1
     var levels = 0
@@ -32,7 +32,7 @@ final class PeerAuthenticator: LoopComponent {
     private let validator: PeerValidator
     private let formatLevels: FormatLevelManager
     private var applied = PeerAuthenticationInputs()
-    /// The current series of 403 responses from each peer.
+    /// For each peer that keeps responding with 403, the times of the first and the latest such response.
     private var rejections: [NodeID: (first: Instant, last: Instant)] = [:]
 
     init(
@@ -85,7 +85,8 @@ final class PeerAuthenticator: LoopComponent {
         }
         let policy = datagramPolicy(at: inputs.level)
         datagrams.setKeys(keyring.keys, policy)
-        // Ask the peers for the peer secret. Without a leader, nothing else would start that exchange.
+        // Datagrams must be encrypted but there is no key yet, so ask the peers for the peer secret. Without
+        // a leader, no other traffic would trigger that exchange.
         if policy.encrypts, policy.keys.isEmpty {
             for peer in memberList.peers { keyring.compare(with: peer.name) }
         }
@@ -94,7 +95,8 @@ final class PeerAuthenticator: LoopComponent {
     private func datagramPolicy(at level: FormatLevel) -> DatagramPolicy {
         let keys = gate.keyring.keys.map(\.bytes)
         let secret = gate.keyring.secret.map { [$0.text.bytes] } ?? []
-        // While a cluster key is being introduced, only the generated peer secret is known to all nodes.
+        // While a cluster key is being rolled out, put the generated peer secret first, because it is the
+        // only key that all nodes have.
         var policy = DatagramPolicy(keys: keys.isEmpty || configuration.allowsInsecure ? secret + keys : keys)
         policy.isMigrating = configuration.allowsInsecure
         guard configuration.maxFormatLevel >= .peerSecret,
@@ -103,8 +105,8 @@ final class PeerAuthenticator: LoopComponent {
         policy.encrypts = true
         policy.acceptsPlaintext = configuration.allowsInsecure || level < .peerSecret
         guard level < .peerSecret else { return policy }
-        // A peer's format level is forgotten when its last connection closes, and followers close idle
-        // connections.
+        // Find the peers whose format level is too old to decrypt datagrams. A level is forgotten when an
+        // idle connection closes, so keep the previous decision for a peer whose level is unknown.
         let older = core.node.links.indices.filter { index in
             formatLevels.levels[index].map { $0.level < .peerSecret }
                 ?? datagrams.policy.plaintextPeers.contains(core.node.links[index].id)
@@ -113,12 +115,12 @@ final class PeerAuthenticator: LoopComponent {
         return policy
     }
 
-    /// Updates the keyring with the peers' URLs, and which of them may receive the secret.
+    /// Gives the keyring each peer's URL, and whether the peer is a member that may receive the peer secret.
     func updatePeers() {
         let agreed = core.node.replica.members.map(\.id)
         var peers: [String: PeerKeyring.Peer] = [:]
         for peer in memberList.peers {
-            // Until the state lists the members, they are those of `--cluster`.
+            // Until the replicated state has a member list, the members are those named in `--cluster`.
             let isMember =
                 agreed.isEmpty
                 ? configuration.members.contains { $0.name == peer.name } : agreed.contains(peer.id)
@@ -128,7 +130,8 @@ final class PeerAuthenticator: LoopComponent {
         applied.levels = -1
     }
 
-    /// Handles a peer's 403. It is normal for a moment after a start, until the secret has arrived.
+    /// Handles a 403 response from a peer. Such responses are normal just after startup, until this node has
+    /// received the peer secret.
     func recordRejection(by peer: NodeID) {
         gate.keyring.compare(with: name(of: peer))
         rejections = rejections.filter { now - $0.value.last < .seconds(3) }

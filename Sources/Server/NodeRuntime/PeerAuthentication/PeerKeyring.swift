@@ -6,12 +6,12 @@ import Primitives
 import Store
 import Synchronization
 
-/// The credentials by which nodes recognise each other: the operator's cluster keys and the generated peer
-/// secret.
+/// The credentials with which nodes authenticate each other: the operator's cluster keys and the generated
+/// peer secret.
 ///
-/// A node that lacks the secret proves its membership by being reachable at its member URL. It reads a peer's
-/// ``SecretOffer`` and asks for the secret; the peer sends the secret to the member URL, never in its
-/// response. The node accepts only a secret that matches an offer which it has read itself.
+/// A node that lacks the secret reads a peer's ``SecretOffer`` (the secret's metadata) and requests the
+/// secret. The peer sends it to the node's URL in the member list, never in the response, so only a real
+/// member receives it. The node accepts only a secret that matches an offer it has read.
 final class PeerKeyring: Sendable {
     static let path = "/peer/secret"
     private static let keyHeader = "Parley-Peer-Proof"
@@ -43,7 +43,7 @@ final class PeerKeyring: Sendable {
         var work = Work()
     }
 
-    /// Signalled when there is work or something to save.
+    /// Wakes the secret exchange thread when it has work to do or a secret to save.
     let wakeups: Mailbox<Void>
     private let name: String
     private let state: Mutex<State>
@@ -57,14 +57,15 @@ final class PeerKeyring: Sendable {
 
     // MARK: State
 
-    /// Incremented whenever the keys, the secret or the requirement for it change.
+    /// Incremented whenever the cluster keys, the peer secret or `isRequired` change.
     var version: Int { changes.load(ordering: .acquiring) }
     var keys: [SharedKey] { state.withLock { $0.keys } }
     var secret: PeerSecret? { state.withLock { $0.secret } }
-    /// Whether authentication is enabled as far as this node knows, in a cluster that has peer secrets.
+    /// Whether peers must present the peer secret: as far as this node knows, user authentication is enabled
+    /// and the cluster supports peer secrets.
     var isRequired: Bool { state.withLock { $0.isRequired } }
-    /// Whether peers must present credentials although the operator has configured none. A node that is out
-    /// of date requires them too, because authentication may have been enabled meanwhile.
+    /// Whether this node rejects peers that lack the peer secret. An out-of-date node that has a secret also
+    /// does so, because authentication may have been enabled without its knowledge.
     var isEnforced: Bool { state.withLock { $0.isRequired || $0.isOutOfDate && $0.secret != nil } }
     var peers: [String: Peer] { state.withLock { $0.peers } }
 
@@ -82,7 +83,8 @@ final class PeerKeyring: Sendable {
 
     func set(isOutOfDate: Bool) { state.withLock { $0.isOutOfDate = isOutOfDate } }
 
-    /// Generates a secret, unless the current one is sufficient.
+    /// Generates a peer secret if there is none, or if a confidential one (never sent unencrypted) is needed
+    /// and the current one is not.
     func generate(isConfidential: Bool) {
         change { state in
             guard state.secret.map({ isConfidential && !$0.summary.isConfidential }) ?? true else { return }
@@ -115,15 +117,16 @@ final class PeerKeyring: Sendable {
         return state.withLock { $0.keyProofs.contains { Crypto.constantTimeEquals(presented, $0) } }
     }
 
-    /// Returns the history that the request's ``RestoreProof`` proves, if it has a valid one.
+    /// Returns the history ID (a cluster's random identity) that the request's ``RestoreProof`` vouches for;
+    /// nil without a valid proof.
     func restoredHistory(of request: Request) -> HistoryStamp? {
         request.field("parley-peer-restore").flatMap { value in
             state.withLock { $0.restoreProof }.verify(value)
         }
     }
 
-    /// Whether a request proves knowledge of the secret. If it presents a different one, a comparison is
-    /// scheduled.
+    /// Whether a request proves that its sender has the peer secret. If the sender has a different secret, a
+    /// comparison with that peer is scheduled.
     func checkSecret(of request: Request) -> Bool {
         guard let field = request.field("parley-peer-secret"), let space = field.firstIndex(of: 32) else {
             return false
@@ -158,8 +161,8 @@ final class PeerKeyring: Sendable {
         }
     }
 
-    /// Responds to a request for ``path``. It needs no authentication, because it can neither reveal nor
-    /// inject a secret.
+    /// Responds to a request for `/peer/secret`. The route needs no authentication: it never returns the
+    /// secret, and accepts only a secret that this node expects.
     func respond(to request: Request) -> Response {
         switch request.method {
         case .get:

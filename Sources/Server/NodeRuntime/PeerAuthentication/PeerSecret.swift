@@ -10,13 +10,15 @@ struct PeerSecret: Sendable, Equatable {
     /// The public metadata of a secret.
     struct Summary: Sendable, Equatable {
         var fingerprint: String
-        /// In milliseconds since 1970.
+        /// When the secret was generated, in milliseconds since 1970.
         var createdAt: Int64
-        /// Whether it was generated while all peer URLs were `https`, and so was never sent unencrypted.
+        /// Whether the secret was generated while all peer URLs were `https`, and so was never sent
+        /// unencrypted.
         var isConfidential: Bool
 
-        /// Whether a node that has `other` should switch to this one. The order is total, so the nodes
-        /// converge. The older secret wins, because members that are down have that one.
+        /// Whether a node that has the secret `other` should switch to this one. The order is total, so all
+        /// nodes converge. Other things being equal, the older secret wins, because members that are down
+        /// still have it.
         func supersedes(_ other: Summary) -> Bool {
             guard fingerprint != other.fingerprint else { return false }
             guard isConfidential == other.isConfidential else { return isConfidential }
@@ -27,7 +29,8 @@ struct PeerSecret: Sendable, Equatable {
     /// The secret, as 64 hexadecimal digits.
     let text: Redacted
     let summary: Summary
-    /// The value sent in requests. It does not reveal the datagram key.
+    /// The value that requests carry to prove knowledge of the secret. The key that encrypts datagrams cannot
+    /// be derived from it.
     let proof: String
 
     init(_ text: [UInt8], createdAt: Int64, isConfidential: Bool) {
@@ -78,7 +81,8 @@ extension SecretOffer {
     }
 }
 
-/// The file `peer-secret` of a data directory: the secret on one line, and its offer on the next.
+/// The `peer-secret` file in a data directory: the secret on one line, and its metadata (``SecretOffer``) on
+/// the next.
 struct PeerSecretFile: Equatable {
     var secret: PeerSecret
     /// Whether peers must present the secret. It is stored in the file because a restarting node knows

@@ -5,11 +5,11 @@ import Store
 /// Lets a node recognise a cluster that was restored from one of its backups.
 ///
 /// The restored cluster has a new peer secret, but the same administrators. Their credential hashes are in
-/// the backup and are never served, so they can key a proof that no other user can compute. The proof covers
-/// the restored cluster's history stamp, so a captured proof cannot be used to claim any other history.
+/// the backup and are never served, so they act as the shared key of the proof. The proof covers the restored
+/// cluster's history ID (its random identity), so a captured proof is useless for any other ID.
 struct RestoreProof: Sendable, Equatable {
     static let header = "Parley-Peer-Restore"
-    /// Bounds the header and the work per request.
+    /// The maximum number of proofs in one header, which limits the header's size and the work to verify it.
     static let maxProofs = 8
 
     private var keys: [Redacted] = []
@@ -25,17 +25,18 @@ struct RestoreProof: Sendable, Equatable {
         let tokens = access.tokens.values.filter {
             $0.expiresAt == nil && $0.isUnrestricted && access.users[$0.user]?.isAdministrator == true
         }
-        // The oldest credentials are the ones that both clusters are most likely to have.
+        // Use the oldest credentials, which the original and the restored cluster are most likely to share.
         keys = (passwords + tokens.map { (createdAt: $0.createdAt, hash: $0.digest) })
             .sorted { ($0.createdAt, fnv1a($0.hash.bytes)) < ($1.createdAt, fnv1a($1.hash.bytes)) }
             .prefix(Self.maxProofs).map(\.hash)
-        // Without authentication, anyone could pose as a peer and collect the header.
+        // Send the header only from a restored cluster with authentication enabled. Without authentication,
+        // any client could pose as a peer and collect it.
         guard history.origin != nil, access.isEnabled else { return }
         headerValue = (["\(history)"] + proofs(of: history)).joined(separator: ",")
     }
 
-    /// Returns the history that a header value claims, if its sender shares an administrator's credential
-    /// with this node.
+    /// Returns the history ID (a cluster's random identity) that a header value claims, if its proofs show
+    /// that the sender shares an administrator's credential with this node.
     func verify(_ value: ArraySlice<UInt8>) -> HistoryStamp? {
         let parts = value.split(separator: UInt8(ascii: ","), maxSplits: Self.maxProofs + 1)
         guard let history = parts.first.flatMap({ HistoryStamp(String(decoding: $0, as: UTF8.self)) })

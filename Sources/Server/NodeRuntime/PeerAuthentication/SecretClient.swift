@@ -34,10 +34,10 @@ struct SecretClient: ~Copyable {
         }
     }
 
-    /// Requests delivery of the offered secret, and returns the response's status.
+    /// Requests delivery of the offered secret, and returns the HTTP status.
     ///
-    /// A secret from a source that is not known to be a member ranks last, so it can't displace the
-    /// cluster's.
+    /// If the source is not a known member, its secret gets the lowest precedence, so that it can't replace
+    /// the cluster's secret.
     mutating func request(_ offer: SecretOffer, from url: String, isMember: Bool) -> Int? {
         var offer = offer
         if !isMember { (offer.summary.createdAt, offer.summary.isConfidential) = (.max, false) }

@@ -45,7 +45,7 @@ private struct ExchangeLoop: ~Copyable {
     var saved: PeerSecretFile?
     var hasSaveFailed = false
     var attempts: [String: (next: Instant, backoff: Instant.TimeAmount)] = [:]
-    /// Comparisons that wait for their backoff.
+    /// The peers with which to compare secrets once their retry backoff has elapsed.
     var deferred: Set<String> = []
     var stops: [Void] = []
 
@@ -93,8 +93,8 @@ private struct ExchangeLoop: ~Copyable {
         }
     }
 
-    /// Compares this node's secret with a peer's. If this node's secret takes precedence, nothing more is
-    /// needed, because the request itself makes the peer start its own comparison.
+    /// Compares this node's secret with a peer's. If this node's secret takes precedence, there is nothing to
+    /// do: the peer sees the mismatch in this request and starts its own comparison.
     private func compare(
         with peer: PeerKeyring.Peer, among peers: [String: PeerKeyring.Peer], _ client: inout SecretClient
     ) {

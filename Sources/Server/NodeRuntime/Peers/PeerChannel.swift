@@ -10,7 +10,7 @@ extension PeerTransport: PeerChannel {}
 
 /// The headers in which a node describes itself to its peers.
 enum PeerHeader {
-    /// The header in which a node sends its highest supported level.
+    /// The header in which a node sends the highest format level that it supports.
     static let level = "Parley-Level"
     /// The header in which a node sends its version.
     static let version = "Parley-Version"

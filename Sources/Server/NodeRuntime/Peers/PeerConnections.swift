@@ -47,7 +47,8 @@ final class PeerConnections: LoopComponent {
             guard byLink[index].isEmpty else { continue }
             formatLevels.forgetPeer(at: index)
             let peer = core.node.links[index].id
-            // A partitioned node would not notice the disconnection.
+            // Do not report the disconnection across an injected partition, because a real partition would
+            // hide it.
             if injector?.isCut(from: peer) != true { core.step(.peerDisconnected(peer)) }
         }
     }

@@ -86,15 +86,15 @@ final class PeerReceiver: EnvironmentAccess {
                 """
             return responder.rejectPeer(handle, .misdirectedHost, detail)
         }
-        // The JSON encoding is for hand-written requests and has no field for the cluster's history ID, so
-        // assume this node's.
+        // JSON peer messages are written by hand and carry no history ID (the cluster's random identity), so
+        // assume this node's ID.
         if isJSON { envelope.history = core.node.replica.keyspace.history }
-        // The history ID is checked first, because node IDs from another bootstrap or restore are meaningless
-        // here, even for detecting a removed sender.
+        // Check the history ID (the cluster's random identity) first. Node IDs from another bootstrap or
+        // restore mean nothing here, so the checks of the sender below would be wrong.
         if envelope.to == memberList.localID, core.node.rejectsHistory(of: envelope) {
             return validator.rejectForeignHistory(request, from: envelope.from, on: handle)
         }
-        // Searched here, because calling the node's lookup method would copy the node.
+        // Search the links directly, because calling the node's lookup method would copy the node.
         var index = core.node.links.firstIndex { $0.id == envelope.from }
         if index == nil, envelope.to == memberList.localID {
             guard !core.node.replica.hasRemoved(envelope.from) else {
@@ -121,8 +121,8 @@ final class PeerReceiver: EnvironmentAccess {
         }
         let isNew = !peerConnections.isConnected(link: index)
         if peerConnections.insert(handle, link: index) {
-            // These headers are the same in every request of a process, so only the first on a connection is
-            // read.
+            // A peer sends the same headers in every request until it restarts, so read them only once per
+            // connection.
             recordAdvertisedURL(request.field("parley-advertise"), by: envelope.from)
             formatLevels.recordPeer(
                 level:
@@ -142,14 +142,14 @@ final class PeerReceiver: EnvironmentAccess {
         core.step(.peerRequest(PeerRequestID(handle), envelope, wantsJSON: isJSON))
     }
 
-    /// Whether a restored cluster lists this sole voter as a member. A restore may change the cluster's name,
-    /// and a sole voter is its own quorum, so it would otherwise keep serving beside its replacement.
+    /// Whether this node is a sole voter that a restored cluster, possibly with another name, addresses as a
+    /// member. Being its own quorum, the node would otherwise keep serving beside its replacement.
     private func mayReplaceThisCluster(_ envelope: Envelope) -> Bool {
         envelope.history.origin != nil && envelope.to == memberList.localID
             && core.node.replica.raft.configuration.voters == [memberList.localID]
     }
 
-    /// The version is shown to clients, so it must be short and printable.
+    /// Whether a peer's version string is short and printable, and so safe to show to clients.
     private static func isVersion(_ text: String) -> Bool {
         text.utf8.count <= 32 && text.utf8.allSatisfy { (33...126).contains($0) }
     }
@@ -171,21 +171,23 @@ final class PeerReceiver: EnvironmentAccess {
                 if validator.indicatesRemoval(status, body) {
                     validator.recordRemoval(by: peer)
                 } else if status == 421 || status == 403 {
-                    // The peer's other URL may lead to the right node, or use another scheme.
+                    // Try the peer's alternative URL, which may lead to the right node or use the right
+                    // scheme (HTTP or HTTPS).
                     membership.relocate(peer)
                 }
                 if status != 403, !validator.isHistoryRejected(status, body, by: peer) {
                     validator.warn(of: peer, "rejected messages with status \(status)")
                 }
-                // A peer rejects a whole batch before it processes any message. But the transport may have
-                // sent this batch twice, and the first copy may have been accepted.
+                // The peer rejected this batch of messages without processing any. Still report it as
+                // possibly delivered, because the transport may have sent an earlier copy that was accepted.
                 return core.step(.peerFailed(peer, batch: batch, reached: true))
             }
             let envelope = status == 200 ? try? Envelope(decoding: body) : nil
             if let envelope { clocks.observeClock(of: envelope) }
             core.step(.peerResponded(peer, batch: batch, envelope))
         case .failed(let peer, let batch, let reason, let reached):
-            // All of libcurl's TLS errors contain "SSL". Other failures show in the members' states.
+            // Log only TLS errors, which libcurl always marks with "SSL". Other failures are already visible
+            // in the members' status.
             if reason.contains("SSL") { validator.warn(of: peer, "can't be reached: \(reason)") }
             membership.relocate(peer)
             core.step(.peerFailed(peer, batch: batch, reached: reached))

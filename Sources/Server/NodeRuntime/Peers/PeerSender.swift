@@ -13,7 +13,8 @@ import WatchProtocol
 import Watches
 import Wire
 
-/// Sends the replica's messages to peers, in requests or in responses to theirs.
+/// Sends the replica's messages to peers, either in HTTP requests or in the responses to the peers' own
+/// requests.
 final class PeerSender: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -56,7 +57,7 @@ final class PeerSender: EnvironmentAccess {
         transmit(envelope)
     }
 
-    /// Hands a batch to the transport.
+    /// Passes a batch of messages for one peer to the transport.
     func transmit(_ envelope: Envelope) {
         var envelope = envelope
         envelope.clock = clocks.departure()
@@ -79,7 +80,8 @@ final class PeerSender: EnvironmentAccess {
     func respond(_ request: PeerRequestID, _ envelope: Envelope, wantsJSON: Bool) {
         recordForwards(envelope)
         var envelope = envelope
-        // Messages that a fault delays may still be sent in a separate request. This response is then empty.
+        // If an injected fault delays the messages, this response goes out empty and they may be sent later
+        // in a separate request.
         if let injector, !envelope.messages.isEmpty,
             !injector.allowsSending(envelope, transmit: self.transmit)
         {
@@ -101,15 +103,16 @@ final class PeerSender: EnvironmentAccess {
     /// because followers rarely contact each other otherwise.
     func greet(_ peer: NodeID) { post(core.node.envelope([], 0, to: peer)) }
 
-    /// Updates the status that is sent to peers. Only requests carry the status, but much peer traffic
-    /// travels in responses, so extra requests are sent to deliver it.
+    /// Updates the status (lagging nodes and resource shortages) that is sent to peers. Only requests carry
+    /// it, but many peer messages travel in responses, so this also sends extra requests.
     func publishStatus(clusterShortage: ResourcePressure?, ownShortage: ResourcePressure?) {
         let raft = core.node.replica.raft
         let isLeader = raft.role == .leader
         let copies = lagTracker.refresh()
         // The leader reports why it rejects writes. Other nodes report their own resource pressure.
         let shortage = isLeader ? clusterShortage : ownShortage
-        // Each node reports only its own observations. Relayed reports would circulate forever.
+        // Report only this node's own observations. If nodes relayed each other's reports, those would
+        // circulate forever.
         let hasVote = core.eligibility.bootstrap == nil
         let lagging = hasVote ? copies.lagging : copies.lagging.union([memberList.localID])
         let previous = statusQuery

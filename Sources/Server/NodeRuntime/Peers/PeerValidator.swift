@@ -13,13 +13,13 @@ import WAL
 import Watches
 import Wire
 
-/// Checks that a peer's request is addressed to this node and comes from the same cluster history (the same
-/// bootstrap or restore). Also logs problems with peers.
+/// Checks that a peer's request is addressed to this node and has the same history ID (the cluster's random
+/// identity, which changes on restore). Also logs problems with peers.
 final class PeerValidator: EnvironmentAccess {
-    /// The text in a rejection by which the sender recognises that the two nodes come from different
-    /// bootstraps or restores.
+    /// The text in a rejection that tells the sender that the two nodes have different history IDs (come from
+    /// different bootstraps or restores).
     private static let foreignHistory = "has another history"
-    /// The text by which a node recognises that it was removed.
+    /// The text in a rejection that tells the sender that it was removed from the cluster.
     static let removalMessage = "was removed from the cluster"
     /// The query string of a removal notice.
     static let removalQuery = "removed"
@@ -38,11 +38,12 @@ final class PeerValidator: EnvironmentAccess {
         self.responder = responder
     }
 
-    /// The query string that carries this node's history ID in a request to a peer. Earlier releases ignore
-    /// it.
+    /// The query string that carries this node's history ID (the cluster's random identity) in a request to a
+    /// peer. Earlier releases ignore it.
     var historyQuery: String { "?history=\(core.node.replica.keyspace.history)" }
 
-    /// Rejects a request from a node of another bootstrap or restore. Returns whether it did.
+    /// Rejects a request whose sender has a different history ID (comes from another bootstrap or restore).
+    /// Returns true if the request was rejected.
     func rejectsHistory(of request: Request, from peer: NodeID, on handle: RequestHandle) -> Bool {
         guard let stamp = request.peerParameter("history").flatMap({ HistoryStamp($0) }),
             core.node.rejects(stamp, of: peer)
@@ -83,15 +84,16 @@ final class PeerValidator: EnvironmentAccess {
         return true
     }
 
-    /// The `parley doctor` check that reports a non-member from another bootstrap or restore, for as long as
-    /// it keeps contacting this node.
+    /// The `parley doctor` check that reports a non-member with a different history ID (from another
+    /// bootstrap or restore) while it keeps contacting this node.
     var foreignCallerStats: [any DiagnosticCheck] {
         guard let caller = foreignCaller, now - caller.calledAt < .seconds(10) else { return [] }
         return [ForeignCallerStats(url: caller.url)]
     }
 
     private func warnOfForeignHistory(of peer: NodeID) {
-        // Any client can claim an ID, and the table of warnings must stay bounded.
+        // Warn only about members. Any client can claim any node ID, which would let the table of warnings
+        // grow without bound.
         guard memberList.member(peer) != nil else { return }
         warn(
             of: peer,

@@ -20,7 +20,7 @@ final class SnapshotTransfer: EnvironmentAccess {
     private let checkpointQueue: Mailbox<CheckpointCommand>
     private let responder: Responder
     private let injector: FaultInjector?
-    /// Received parts that the checkpoint thread has not written yet.
+    /// The number of received snapshot chunks that the checkpoint thread has not written yet.
     private var queuedParts = 0
 
     init(
@@ -89,8 +89,8 @@ final class SnapshotTransfer: EnvironmentAccess {
         transport.respond(to: handle, response)
     }
 
-    /// Adjusts the number of chunks queued for the checkpoint thread. The next may be fetched while one is
-    /// being written.
+    /// Adjusts the count of snapshot chunks queued for the checkpoint thread, and continues the download if
+    /// the disk is keeping up.
     func adjustQueuedParts(_ change: Int) {
         queuedParts += change
         var isBehind = queuedParts > 1
@@ -127,7 +127,7 @@ struct ByteRange {
 
     init?(_ field: String?) {
         guard let field, field.hasPrefix("bytes="), let dash = field.firstIndex(of: "-"),
-            !field.utf8.contains(UInt8(ascii: "+")),  // `UInt64` would accept it as a sign.
+            !field.utf8.contains(UInt8(ascii: "+")),  // `UInt64` would accept a plus sign.
             let first = UInt64(field[field.index(field.startIndex, offsetBy: 6)..<dash])
         else { return nil }
         self.first = first

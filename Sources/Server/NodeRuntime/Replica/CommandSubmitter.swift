@@ -35,14 +35,15 @@ final class CommandSubmitter: EnvironmentAccess {
         core.step(.write(write))
     }
 
-    /// Proposes a command of the node itself, whose outcome no client waits for.
+    /// Proposes a command on the node's own behalf. No client waits for its outcome.
     func submitInternal(_ command: CoordinationCommand) {
         submit(
             .coordinate(command), token: core.pending.insert(.background), id: core.nextRequestID(),
             deadline: now + .seconds(60), on: nil)
     }
 
-    /// Whether a request is queued or holds a resource in the state. A lease alone does not count.
+    /// Whether a request holds, or is queued for, a resource such as a lock in the replicated state. Having
+    /// only a lease does not count.
     func isHeld(by request: RequestID) -> Bool {
         core.node.replica.keyspace.coordination.row(of: request) != nil
     }

@@ -14,9 +14,9 @@ final class HoldManager: LoopComponent {
     private let responder: Responder
     private let permissions: PermissionChecker
     private let submitter: CommandSubmitter
-    /// Resources that are held for as long as their clients stay connected.
+    /// The holds: leases that this node renews for as long as their clients stay connected.
     private var table = LeaseHolds()
-    /// When the next hold must be renewed.
+    /// When the next lease must be renewed for a connected client.
     private var deadline = Instant.never
 
     init(
@@ -42,7 +42,8 @@ final class HoldManager: LoopComponent {
 
     func hold(of handle: RequestHandle) -> LeaseHold? { table[handle] }
 
-    /// Ends the streams that hold the lease with this row key, if the lease no longer exists.
+    /// Called when the resource `row` changes. If it is a lease that no longer exists, ends the streams that
+    /// kept it alive.
     func rowChanged(_ row: RowKey) {
         guard !table.isEmpty else { return }
         for handle in table.handles(holding: row) {
@@ -57,7 +58,8 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// Starts holding a lease for a client. The response becomes the stream's first line.
+    /// Starts renewing a lease for as long as its client stays connected. The write's response becomes the
+    /// first line of the client's stream.
     func begin(
         _ lease: Lease, _ plan: WritePlan, _ request: RequestID, on handle: RequestHandle,
         _ response: HTTP.Response, _ member: HeldMember?
@@ -91,7 +93,8 @@ final class HoldManager: LoopComponent {
         sendAssignment(to: handle)
     }
 
-    /// Renews the holds that are due, and ends those whose lease may have expired.
+    /// Renews the connected clients' leases that are due, and ends the streams of leases that may have
+    /// expired.
     private func renewDue() {
         for handle in table.takeDue(at: now) {
             guard var hold = table[handle] else { continue }
@@ -104,7 +107,8 @@ final class HoldManager: LoopComponent {
             var isSilent = hold.renewAt <= now && transport.silence(of: handle) > LongPollManager.maxSilence
             if isPlanted(.renewsForVanished) { isSilent = false }
             if isSilent {
-                // A hold must not outlast a dead client by more than its time to live.
+                // The client is unresponsive. Postpone the renewal, so that the lease does not outlive a dead
+                // client by more than its time to live.
                 hold.renewAt = now + min(Self.renewalInterval(hold.timeToLive), .seconds(1))
             } else if hold.renewAt <= now {
                 let token = core.pending.insert(.renewal(handle, since: now))
@@ -142,7 +146,8 @@ final class HoldManager: LoopComponent {
     }
 
     private func write(_ line: [UInt8], to handle: RequestHandle) {
-        // If the client has disconnected, the hold must stay until the close hook releases it.
+        // End the stream only if the client is connected but not reading. After a disconnect, the
+        // connection's close hook releases the lease.
         guard !transport.write(handle, line), transport.isStreaming(handle) else { return }
         end(handle, .overloaded, "the client is not reading the stream")
     }
@@ -153,7 +158,7 @@ final class HoldManager: LoopComponent {
         }
         let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
         guard timeToLive != hold.timeToLive else { return }
-        // The time to live has changed, and the lease may now expire before the next renewal.
+        // The lease's time to live has changed. Reschedule the renewal, or the lease might expire first.
         var hold = hold
         hold.timeToLive = timeToLive
         hold.validUntil = min(hold.validUntil, now + timeToLive)
@@ -162,7 +167,7 @@ final class HoldManager: LoopComponent {
         deadline = now
     }
 
-    /// Ends the stream of a lease that has ended.
+    /// Ends a client's keep-alive stream because its lease no longer exists.
     private func endLost(_ handle: RequestHandle, _ hold: LeaseHold) {
         guard let member = hold.member,
             core.node.replica.keyspace.groupMember(member.worker, of: member.group) != nil
@@ -170,7 +175,8 @@ final class HoldManager: LoopComponent {
         end(handle, .memberFenced, HTTPAPI.fencedDetail(worker: member.worker, group: member.group))
     }
 
-    /// Ends a hold's stream with an error, because the resource is, or may be, no longer held.
+    /// Stops renewing a client's lease and ends its stream with an error, because the client has lost, or may
+    /// have lost, the lease.
     func end(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
         table[handle] = nil
         let line = responder.nativeAPI.errorLine(code, detail: detail, context: core.responseContext())
@@ -178,15 +184,15 @@ final class HoldManager: LoopComponent {
         transport.endStream(handle, line)
     }
 
-    /// Releases the hold of a client that has disconnected.
+    /// Stops renewing the lease of a client that has disconnected, and releases the lease.
     private func remove(_ handle: RequestHandle) {
         guard let hold = table[handle] else { return }
         table[handle] = nil
         release(hold, of: handle)
     }
 
-    /// Releases a held lease. If other users have attached something to the lease meanwhile, it is left to
-    /// expire instead.
+    /// Releases a lease that the node kept alive for a client. If other users have attached resources to the
+    /// lease meanwhile, it is left to expire instead.
     func release(_ hold: LeaseHold, of handle: RequestHandle) {
         guard let command = hold.onDisconnect, permissions.denial(ofEnd: command, on: handle) == nil else {
             return
@@ -194,7 +200,7 @@ final class HoldManager: LoopComponent {
         submitter.submitInternal(command)
     }
 
-    /// Ends all holds at shutdown.
+    /// Ends all streams that keep a lease alive, at shutdown.
     func endAll() {
         for handle in table.handles {
             remove(handle)
@@ -216,18 +222,20 @@ final class HoldManager: LoopComponent {
         }
     }
 
-    /// Handles a change of a member's assignment.
+    /// Called when a group member's partition assignment may have changed. Sends the new assignment on the
+    /// member's stream.
     func groupMemberChanged(_ row: RowKey) {
         guard !table.isEmpty, let lease = core.node.replica.keyspace.lease(ofMemberAt: row) else { return }
         for handle in table.handles(holding: RowKey(.lease, lease)) { sendAssignment(to: handle) }
     }
 
-    /// Sends a group member's partition assignment on its stream, if the assignment is new. Of several
-    /// changes in one event loop iteration only the last is sent. That is safe, because a partition moves
-    /// only after its previous owner has acknowledged a generation without that partition.
+    /// Sends a group member's partition assignment on its stream, if it has changed. Of several changes in
+    /// one event loop iteration, only the last is sent. Skipping is safe, because a partition moves only
+    /// after its old owner has acknowledged an assignment without it.
     private func sendAssignment(to handle: RequestHandle) {
         guard var hold = table[handle], var member = hold.member,
-            // A fenced process must not learn its successor's tokens.
+            // If another process has taken over this member, the old process must not learn the new fencing
+            // tokens.
             core.node.replica.keyspace.groupMember(member.worker, of: member.group)?.lease == hold.lease,
             let assignment = core.node.replica.keyspace.assignment(of: member.worker, in: member.group),
             assignment.generation > member.generation
@@ -240,7 +248,7 @@ final class HoldManager: LoopComponent {
 }
 
 extension HeldMember {
-    /// The member that a request has added or renewed, if any.
+    /// Creates the group member that a write added or renewed; nil for any other outcome.
     init?(_ outcome: Outcome) {
         guard case .joined(let assignment, _, _)? = outcome.output(GroupOutcome.self) else { return nil }
         self.init(

@@ -6,7 +6,7 @@ import Replication
 import Store
 import Watches
 
-/// The part of a replica's work that belongs to the process that hosts it.
+/// The operations that a replica delegates to the process that hosts it, such as disk and network I/O.
 protocol HostedReplicaDelegate {
     /// Performs an effect that needs the disk, the peers or the inboxes.
     func perform(_ effect: NodeEffect)
@@ -15,14 +15,15 @@ protocol HostedReplicaDelegate {
     func rowChanged(_ row: RowKey)
     /// A snapshot has replaced the state, so changes were missed.
     func stateReplaced()
-    /// Completes the removal of logged messages from an inbox.
+    /// Completes the removal of inbox messages from the replicated state.
     func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?)
-    /// Continues a request other than a read, after its read index was confirmed or could not be.
+    /// Resumes a request other than a key read once its ReadIndex round has succeeded, or has failed with
+    /// `failure`.
     func resume(_ request: PendingRequest, failure: ProblemCode?)
 }
 
-/// One replica and the requests that depend on its state: reads, writes, long polls, holds, watches and
-/// streams. It owns no socket and no thread.
+/// One replica and the requests that depend on its state: reads, writes, long polls, lease keep-alives,
+/// watches and streams. It owns no socket and no thread.
 final class HostedReplica: LoopComponent {
     let environment: NodeEnvironment
     let core: ReplicaCore
@@ -186,7 +187,7 @@ final class HostedReplica: LoopComponent {
         case .write(let handle, let plan): writes.fail(plan, id, code, detail: detail, on: handle)
         case .importing(let importing): imports.advance(importing, after: .failed(code))
         case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
-        // A renewal is retried until the hold expires.
+        // A failed lease renewal needs no action here: it is retried until the lease expires.
         case .renewal, .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
             .background,
             nil:
@@ -218,7 +219,8 @@ final class HostedReplica: LoopComponent {
         }
     }
 
-    /// Handles a change of a resource's row. A lease that has ended also ends the stream that held it.
+    /// Handles a change to a resource, such as a lock or lease, in the replicated state. If a lease has
+    /// ended, so does the stream that kept it alive.
     private func rowChanged(_ row: RowKey, _ delegate: some HostedReplicaDelegate) {
         streams.wake(.lock(row))
         coordination.retryOldest(at: row)
@@ -228,8 +230,8 @@ final class HostedReplica: LoopComponent {
         holds.rowChanged(row)
     }
 
-    /// Rechecks all waiters and holds after a snapshot replaced the state, because their notifications were
-    /// missed.
+    /// Rechecks all waiting requests and kept-alive leases after a snapshot replaced the state, because a
+    /// snapshot produces no change notifications.
     private func stateReplaced(_ delegate: some HostedReplicaDelegate) {
         streams.wakeAll()
         holds.stateReplaced()
@@ -255,7 +257,7 @@ final class HostedReplica: LoopComponent {
         streams.wakeAll()
     }
 
-    /// Ends the holds and long polls that have begun since ``endLongRequests()``.
+    /// Ends the lease keep-alive streams and long polls that have begun since ``endLongRequests()``.
     func settleWhileDraining() {
         holds.endAll()
         longPolls.resumeDue()

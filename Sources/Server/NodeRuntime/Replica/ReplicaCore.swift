@@ -10,9 +10,10 @@ import Store
 /// components share.
 final class ReplicaCore: EnvironmentAccess {
     let environment: NodeEnvironment
-    /// Never bind this to a variable on a hot path: a copy retains every buffer of the store.
+    /// The node's state machine. Never assign it to a variable on a hot path, because the copy retains every
+    /// buffer of the store.
     var node: Node
-    /// Whether the node may vote, and its progress towards that.
+    /// Whether this node may vote yet, and the state of the startup checks that decide this.
     var eligibility: VoteEligibility
     var pending = RequestTable()
     var leaderHint: ResponseContext.Leader?
@@ -57,7 +58,8 @@ final class ReplicaCore: EnvironmentAccess {
     /// Why the node has no vote; nil if it has one.
     var missingVote: String? { eligibility.abstentionReason { name(of: $0) } }
 
-    /// Returns a function that gives a replicated timer's remaining time by this node's clock.
+    /// Returns a function that maps the ID of a replicated timer, such as a lease's expiry, to its remaining
+    /// time on this node's clock.
     func timeLeft() -> @Sendable (UInt64) -> Int64? {
         let (queue, now) = (node.replica.timers, now)
         return { number in queue.deadline(of: number).map { max(0, ($0 - now).milliseconds) } }

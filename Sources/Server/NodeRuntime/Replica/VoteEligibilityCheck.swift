@@ -7,12 +7,14 @@ import Primitives
 import Replication
 import WAL
 
-/// Asks the peers at startup whether the cluster is new, and whether they remember a later state of this node
-/// than its data directory holds. `VoteEligibility` makes the decision; this class performs the I/O.
+/// Polls the peers at startup to learn whether the cluster is new, and whether this node's data directory is
+/// older than the peers remember. `VoteEligibility` decides whether the node may vote; this class performs
+/// the I/O.
 final class VoteEligibilityCheck: LoopComponent {
     /// The route at which a node that has just started polls its peers.
     static let path = "/peer/standing"
-    /// Peer requests numbered from this value on are startup polls, not message batches.
+    /// Peer requests numbered from this value on are startup polls. Lower numbers are used for other
+    /// requests, such as batches of Raft messages.
     private static let firstQueryNumber: UInt64 = 1 << 62
 
     let environment: NodeEnvironment
@@ -99,7 +101,8 @@ final class VoteEligibilityCheck: LoopComponent {
                 handle, .misdirectedHost,
                 "the request is for another node; this node's ID is \(memberList.localID)")
         }
-        // The peer may have moved. If its old URL does not respond, the new one is tried.
+        // The peer reports a different URL, so it may have moved. Record the new URL, to be tried if the old
+        // one stops responding.
         if let url = request.fieldText("parley-peer-url"), url != memberList.member(peer.id)?.url {
             environment.memberList.announce(url, for: peer.id)
             peerSender.greet(peer.id)
@@ -114,8 +117,8 @@ final class VoteEligibilityCheck: LoopComponent {
         switch event {
         case .responded(let peer, let batch, let status, let body) where batch >= Self.firstQueryNumber:
             var reply = status == 200 ? PeerStateReply(decoding: body) : nil
-            // The previous release responds like this to an unknown peer route. The status alone is not
-            // enough, because any server may return 404.
+            // The peer runs the previous release, which does not know this route. Check the body too, because
+            // any server may return 404.
             if status == 404, String(decoding: body, as: UTF8.self).contains("peers use ") {
                 reply = .unsupported
                 formatLevels.recordLegacyPeer()

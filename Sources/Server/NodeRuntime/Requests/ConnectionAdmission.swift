@@ -22,7 +22,8 @@ final class ConnectionAdmission: Sendable {
     /// Whether every peer must prove that it has the cluster key. Earlier releases send no such proof.
     private let requiresKeyProof = Atomic<Bool>(true)
     private let allowsInsecure, isExposed: Bool
-    /// The requests rejected before their bodies were read that have not been collected yet.
+    /// The requests that were rejected before their bodies were read, kept until the audit recorder collects
+    /// them.
     private let rejections = Mutex<[Rejection]>([])
     /// Whether there are rejections to collect.
     var hasRejections: Bool { mayHaveRejections.load(ordering: .relaxed) }
@@ -48,7 +49,7 @@ final class ConnectionAdmission: Sendable {
         hasKeys = !configuration.clusterKeys.isEmpty
     }
 
-    /// Sets whether peers must prove the cluster key, which releases of level 1 can't.
+    /// Sets whether peers must prove that they have the cluster key. Old releases (format level 1) cannot.
     func requireKey(_ isRequired: Bool) { requiresKeyProof.store(isRequired, ordering: .relaxed) }
 
     /// Sets whether user authentication is enabled.
@@ -102,27 +103,29 @@ final class ConnectionAdmission: Sendable {
 
     private func admitsPeer(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
         if isProvenPeer(request, from: connectionInfo) { return true }
-        // Releases that send no proof do not support TLS either.
+        // A peer without proof of its credentials may run an old release. Those releases have no TLS, so
+        // admit it only if TLS is off and proof is not required yet.
         if hasKeys || identifiesPeers, !allowsInsecure {
             return !usesTLS && !requiresKeyProof.load(ordering: .relaxed)
         }
         guard keyring.isEnforced else { return true }
-        // The peer secret route reveals nothing to its caller, and the cluster view route checks the token
-        // itself.
+        // Two routes are open to unauthenticated peers: the peer secret route reveals nothing to its caller,
+        // and the cluster view route checks the caller's token itself.
         return request.path.elementsEqual(PeerKeyring.path.utf8)
             || request.path.elementsEqual(ClusterView.path.utf8) && request.field("authorization") != nil
     }
 
-    /// Whether a request is admitted by its ``RestoreProof``. That proof cannot replace required cluster keys
-    /// or certificates, because those survive a restore and can be revoked.
+    /// Whether a request is admitted because it proves that it comes from a restored copy of this cluster.
+    /// That proof is no substitute for required cluster keys or certificates, which survive a restore and can
+    /// be revoked.
     private func admitsRestoredPeer(_ request: Request) -> Bool {
         (allowsInsecure || !hasKeys && !identifiesPeers)
             && ["/peer/messages", "/peer/findings"].contains { request.path.elementsEqual($0.utf8) }
             && keyring.restoredHistory(of: request) != nil
     }
 
-    /// Whether a peer request was admitted by its ``RestoreProof`` alone. Such a peer may only compare
-    /// history IDs with this node.
+    /// Whether a peer request was admitted by its ``RestoreProof`` alone. Such a peer may only compare its
+    /// history ID (the cluster's random identity) with this node's.
     func hasOnlyRestoreProof(_ request: Request, from connectionInfo: @autoclosure () -> ConnectionInfo)
         -> Bool
     {

@@ -49,9 +49,9 @@ final class CoordinationHandler: EnvironmentAccess {
         self.holds = holds
     }
 
-    /// Ends a request that waits in the replicated state.
+    /// Fails a request that is queued in the replicated state, for example for a lock.
     func abort(_ waiter: Waiter, request: RequestID, plan: WritePlan) {
-        // This waiter has no deadline, so the node must be shutting down.
+        // Such a waiter never times out, so it is aborted only when the node shuts down.
         longPolls.cancel(waiter)
         let code = plan.idempotencyKey == nil ? ProblemCode.shuttingDown : .outcomeUnknown
         responder.reject(waiter.handle, code, plan.traits, requestID: request)
@@ -67,8 +67,8 @@ final class CoordinationHandler: EnvironmentAccess {
             responder.api.render(write: plan, outcome: outcome, context: core.responseContext()))
     }
 
-    /// Handles a coordination command that was applied and accepted. The request may have to wait, and a
-    /// client that has disconnected must not keep what it acquired.
+    /// Handles a coordination command, such as a lock request, that was applied successfully. The request may
+    /// have to keep waiting. If its client has disconnected, the acquired resource is released.
     func finish(
         _ plan: WritePlan, _ id: RequestID, _ outcome: Outcome, on handle: RequestHandle
     ) {
@@ -98,7 +98,8 @@ final class CoordinationHandler: EnvironmentAccess {
     private func releaseUnclaimed(_ plan: WritePlan, _ id: RequestID, _ outcome: Outcome) {
         guard plan.idempotencyKey == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
-        // A lease that was only renewed may be another user's, and the caller is no longer known.
+        // Do not revoke a lease that the request only renewed. It may be another user's, and the disconnected
+        // caller's permissions are no longer known.
         if case .coordinated(.lease(.renewed)) = outcome, core.node.replica.keyspace.access.isEnabled {
             return
         }
@@ -106,14 +107,15 @@ final class CoordinationHandler: EnvironmentAccess {
         submitter.submitInternal(.act(AnyAction(RevokeLease(id: lease.id))))
     }
 
-    /// Makes a client wait for a request that is queued in the replicated state: its own, or the original
-    /// that it retries.
+    /// Makes a client wait for a request that is queued in the replicated state, for example for a lock. If
+    /// the client is retrying (`isRepeat`), `request` is the ID of its original request.
     func wait(
         for request: RequestID, _ plan: WritePlan, on handle: RequestHandle, isRepeat: Bool = false
     ) {
         guard transport.isWaiting(handle) else { return }
         guard rateLimits.mayBegin(.waiter, on: handle, plan.traits) else {
-            // With an idempotency key the client may retry and keep its queue position.
+            // Give up the request's queue position, unless it has an idempotency key with which the client
+            // can retry and keep that position.
             if plan.idempotencyKey == nil { submitter.abandon(request) }
             return
         }
@@ -143,7 +145,8 @@ final class CoordinationHandler: EnvironmentAccess {
             case .waiting: continue
             case .granted(let grant): settle(request, .coordinated(.lock(.granted(grant))))
             default:
-                // The outcome is no longer recorded. A barrier party that arrives again learns its status.
+                // The request's outcome is no longer in the state. A client that waited at a barrier can
+                // learn the barrier's status by repeating its request.
                 for waiter in waiters.take(endOf: request) {
                     guard case .completion(_, let plan, _) = waiter.cause else { continue }
                     transport.watch(waiter.handle, false)
@@ -153,8 +156,8 @@ final class CoordinationHandler: EnvironmentAccess {
         }
     }
 
-    /// Returns whether a request with an empty result was suspended for a retry. It then waits for a message,
-    /// or for the queue to be created by its first message.
+    /// Suspends a request that found no work, such as a receive on an empty or not yet created queue, so that
+    /// it is retried later. Returns whether it was suspended.
     private func parkForRetry(_ plan: WritePlan, _ outcome: Outcome, on handle: RequestHandle) -> Bool {
         guard let options = plan.retry else { return false }
         guard outcome.isEmptyReceive || outcome.isMissingQueue else {
@@ -175,15 +178,15 @@ final class CoordinationHandler: EnvironmentAccess {
         return true
     }
 
-    /// Called when a request is rejected. If that request was a retry, the next waiter retries only after a
-    /// short delay, because without a leader or under overload every waiter would be rejected.
+    /// Called when a request is rejected. If it was the retry of a waiting request, delays the next waiter's
+    /// retry, which would probably be rejected for the same reason (no leader, or overload).
     func endAttempt(_ plan: WritePlan, on handle: RequestHandle) {
         guard waiters.finishRetry(handle) else { return }
         for row in plan.awaitedRows { waiters.postpone(row, to: now + .milliseconds(100)) }
     }
 
-    /// Retries the oldest request that waits for a row. Each change of the row triggers one retry, and each
-    /// successful retry triggers the next.
+    /// Retries the oldest request that waits on the resource `row`, such as a queue. Each change of the
+    /// resource triggers one retry, and each successful retry triggers the next.
     func retryOldest(at row: RowKey) {
         guard !waiters.isEmpty, waiters.has(.row(row)) else { return }
         let keyspace = core.node.replica.keyspace

@@ -3,7 +3,7 @@ import Platform
 import Primitives
 import Store
 
-/// Drives imports: one command or one bounded step of parsing at a time.
+/// Runs bulk key imports in small steps. Each step either parses part of the body or proposes one command.
 final class ImportHandler: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -49,7 +49,7 @@ final class ImportHandler: LoopComponent {
         let start = Clock.now()
         if let outcome { importing.plan.record(outcome) }
         let step = importing.plan.next()
-        // The client's timeout is for committing, not for parsing.
+        // Extend the deadline by the time spent parsing, because the client's timeout covers only committing.
         importing.deadline = importing.deadline + (Clock.now() - start)
         let handle = importing.handle
         switch step {

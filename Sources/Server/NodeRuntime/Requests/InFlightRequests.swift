@@ -20,8 +20,8 @@ final class InFlightRequest {
     /// The request without its body. It is kept while authentication is off, so that its credentials can be
     /// checked if authentication is enabled.
     private(set) var head: Request?
-    /// The additional permissions that the response requires if authentication is enabled later, because the
-    /// response started without a permission filter.
+    /// The extra permissions needed to keep receiving this response if authentication is enabled later. They
+    /// are needed because the response began without filtering by permission.
     var unfilteredPermissions: [RequiredPermission] = []
 
     init(audited: AuditedRequest, connectionInfo: ConnectionInfo, startedAt: Instant) {
@@ -34,8 +34,8 @@ final class InFlightRequest {
     }
 }
 
-/// The request in flight on each connection. An array by slot, because it is accessed twice for every
-/// request.
+/// The request in flight on each connection. Stored in an array indexed by connection slot for speed, because
+/// every request accesses it twice.
 final class InFlightRequests {
     private var bySlot: [InFlightRequest?] = []
 
@@ -44,7 +44,7 @@ final class InFlightRequests {
         last(on: handle).flatMap { $0.hasEnded ? nil : $0 }
     }
 
-    /// The request with this handle, even if its response has begun: that may be a stream that goes on.
+    /// Returns the request with this handle even if its response has already begun, as with an open stream.
     func last(on handle: RequestHandle) -> InFlightRequest? {
         let slot = Int(handle.slot)
         guard slot < bySlot.count, let request = bySlot[slot], request.generation == handle.generation else {
@@ -60,7 +60,7 @@ final class InFlightRequests {
         bySlot[slot] = request
     }
 
-    /// The last request of each slot, with its connection, which may be closed by now.
+    /// The last request in each connection slot, with its handle. The connection may have closed since.
     var all: [(RequestHandle, InFlightRequest)] {
         bySlot.enumerated().compactMap { slot, request in
             request.map { (RequestHandle(slot: UInt32(slot), generation: $0.generation), $0) }

@@ -1,5 +1,5 @@
-// Leases held for connected clients, indexed by connection, lease and due time. There may be one per
-// connection, so each event loop iteration must touch only the affected leases.
+// The leases that the node renews for connected clients. There may be one per connection, so they are indexed
+// by connection, lease and due time to avoid scanning them all.
 import Primitives
 import Store
 
@@ -13,29 +13,29 @@ struct LeaseHold {
     var onDisconnect: CoordinationCommand?
     /// The time of the next renewal.
     var renewAt: Instant
-    /// The lease cannot expire before this time, which is counted from when the last applied renewal was
+    /// The lease cannot expire before this time. It is one time to live after the last successful renewal was
     /// proposed.
     var validUntil: Instant
     /// The group member that the lease belongs to, if any.
     var member: HeldMember?
 
-    /// When the hold next needs attention.
+    /// When the lease must next be renewed, or be treated as possibly expired.
     var due: Instant { min(renewAt, validUntil) }
 }
 
-/// A group member whose stream reports its assignments.
+/// A member of a worker group, whose partition assignments are sent on its lease's keep-alive stream.
 struct HeldMember {
     var group: String
     var worker: String
-    /// The last generation sent on the stream.
+    /// The generation number of the last assignment sent on the stream.
     var generation: UInt64
 }
 
-/// All holds of this node.
+/// All leases that this node renews for its connected clients.
 struct LeaseHolds {
     private var byHandle: [RequestHandle: LeaseHold] = [:]
     private var byLease: [RowKey: [RequestHandle]] = [:]
-    /// An entry is stale unless it matches its hold's due time.
+    /// The due times of the leases. An entry is stale if it differs from its `LeaseHold`'s current `due`.
     private var timers = TimerHeap<RequestHandle>()
 
     var isEmpty: Bool { byHandle.isEmpty }
@@ -45,7 +45,7 @@ struct LeaseHolds {
     /// The connections, in a deterministic order.
     var handles: [RequestHandle] { byHandle.keys.sorted { $0.slot < $1.slot } }
 
-    /// Returns the connections that hold the lease with this row.
+    /// Returns the requests that keep alive the lease identified by `row`.
     func handles(holding row: RowKey) -> [RequestHandle] { byLease[row] ?? [] }
 
     subscript(_ handle: RequestHandle) -> LeaseHold? {
@@ -68,8 +68,8 @@ struct LeaseHolds {
         return timers.first?.at ?? .never
     }
 
-    /// Removes and returns the connections whose holds are due. The caller must reschedule or end each of
-    /// them.
+    /// Removes and returns the requests whose leases are due for renewal or may have expired. The caller must
+    /// reschedule or end each of them.
     mutating func takeDue(at now: Instant) -> [RequestHandle] {
         var (handles, seen): ([RequestHandle], Set<RequestHandle>) = ([], [])
         while nextDue() <= now, let first = timers.first {

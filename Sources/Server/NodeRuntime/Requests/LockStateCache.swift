@@ -7,8 +7,8 @@ import Replication
 import Store
 import WatchProtocol
 
-/// Caches the encoded states of locks and elections, so that each is encoded once per event loop iteration
-/// for all streams with the same view.
+/// Caches the encoded states of locks and elections. Within one event loop iteration, each state is encoded
+/// once and shared by all streams that show it the same way.
 ///
 /// Only the node loop uses it.
 final class LockStateCache {
@@ -16,7 +16,7 @@ final class LockStateCache {
     /// The number of states encoded, and the number sent to streams.
     private(set) var encodedCount: UInt64 = 0, sentCount: UInt64 = 0
 
-    /// Clears the cache, whose states may be out of date.
+    /// Clears the cache for a new event loop iteration, because the cached states may be out of date.
     func beginTurn() { lines.removeAll(keepingCapacity: true) }
 
     func line(of view: LockView, _ write: () -> [UInt8]) -> [UInt8] {

@@ -42,7 +42,8 @@ struct ReadLoop: ~Copyable {
         while true {
             inbox.wait(until: .never, into: &batch)
             for index in batch.indices {
-                // Release the state promptly: the store copies on write while another reference exists.
+                // Take the read out of the array, so that its copy of the state is freed right after
+                // rendering. Until then, writes to the store incur copy-on-write.
                 guard let read = batch[index].take() else { return }
                 let response = api.render(
                     read: read.plan, keyspace: read.keyspace, context: read.context, isFinal: read.isFinal)
@@ -72,7 +73,7 @@ struct ChunkedBody: Sendable {
 
     init(_ source: Source) { self.source = source }
 
-    /// Larger bodies are sent in chunks even if they are already rendered.
+    /// Bodies larger than this many bytes are sent in chunks, even if they are already rendered.
     static var threshold: Int { 4 << 20 }
     /// The chunk size in bytes.
     static var chunkBytes: Int { 128 << 10 }

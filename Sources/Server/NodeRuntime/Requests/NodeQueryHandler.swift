@@ -79,7 +79,8 @@ final class NodeQueryHandler: EnvironmentAccess {
         }
     }
 
-    /// Responds to a local request, or makes it wait for the event that it asks for.
+    /// Responds to a request that this node serves from its own state, or makes it wait for the event that it
+    /// asks for.
     func attempt(_ plan: LocalPlan, on handle: RequestHandle) {
         let known = plan.freshness.minRevision ?? .zero
         let isAhead = known > core.node.replica.keyspace.revision
@@ -125,11 +126,12 @@ final class NodeQueryHandler: EnvironmentAccess {
             if status.participantLocation == .local, !participants.serve(plan, &status, on: handle) { return }
         }
         switch plan.view {
-        // At the end of an event loop iteration the term may already be new while the cached leader is still
-        // the old one.
+        // The cached leader is out of date, which can happen briefly after the term changes. Report no leader
+        // rather than the old one.
         case .leader where core.leaderHint?.name != core.node.replica.raft.leader.map(memberList.name(of:)):
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
-        // A learner never campaigns, so it may still remember a leader that is long gone.
+        // Also report no leader if there is no quorum. A learner never campaigns, so it may still remember a
+        // leader that is long gone.
         case .leader where core.leaderHint == nil || quorum.failureReason != nil:
             return responder.reject(handle, .noLeader, plan.traits, isExpected: true)
         case .transitions(let limit, _): status.transitions = trail.newest(limit, of: .raft)

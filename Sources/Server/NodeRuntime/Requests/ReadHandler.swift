@@ -85,8 +85,8 @@ final class ReadHandler: LoopComponent {
 
     /// Handles a read whose read index could not be obtained.
     func fail(_ plan: ReadPlan, on handle: RequestHandle, since start: Instant, _ code: ProblemCode) {
-        // For a stale read, the read index was requested only to check whether the client's revision is ahead
-        // of the cluster.
+        // A stale read can still be served. It needed the read index only to check whether the client's
+        // revision is ahead of the cluster.
         if case .stale(nil, _) = plan.freshness.level {
             return attempt(plan, on: handle, consistency: .stale, since: start)
         }
@@ -225,7 +225,8 @@ final class ReadHandler: LoopComponent {
                 read: plan, keyspace: node.replica.keyspace, context: context, isFinal: isFinal)
         }
         guard let known = callers.resolvedPrincipal(on: handle) else { return render(from: &core.node) }
-        // Most reads finish before any permission changes.
+        // Check the caller's permissions again only if they may have changed since the request arrived, which
+        // is rare.
         if !permissions.isCurrent(known), let rejection = callers[handle].flatMap(permissions.rejection(of:))
         {
             return .response(
@@ -277,7 +278,8 @@ final class ReadHandler: LoopComponent {
         guard transport.isWaiting(result.handle) else { return }
         if case .wait = result.response {
             let plan = result.plan
-            // The next attempt is filtered by the permissions in effect at that time.
+            // Forget the recorded visible key ranges, so that the next attempt uses the caller's permissions
+            // at that time.
             callers[result.handle]?.visibleRanges = nil
             return longPolls.park(result.handle, .change(plan), until: result.deadline, plan.traits)
         }
@@ -294,7 +296,7 @@ final class ReadHandler: LoopComponent {
             let token = core.pending.insert(.read(handle, plan, since: now))
             return core.step(.read(token: token, deadline: now + staleness.minTimeout))
         }
-        // A node that is shutting down does not wait for a ReadIndex round.
+        // A node that is shutting down skips the ReadIndex round, and only checks its own lag.
         let maxLag = plan.freshness.level == .linearizable ? .zero : waiter.cause.maxLag
         if let outage = staleness.outage(maxLag: maxLag) { return longPolls.fail(waiter, outage) }
         attempt(plan, on: handle, consistency: .stale, since: now)

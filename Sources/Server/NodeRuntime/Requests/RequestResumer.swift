@@ -1,7 +1,7 @@
 import API
 import Watches
 
-/// Returns a request that has waited, for a read index or in a long poll, to its handler.
+/// Passes a request back to its handler after it has waited for a read index or in a long poll.
 final class RequestResumer: EnvironmentAccess {
     let environment: NodeEnvironment
     private let callers: Callers

@@ -105,8 +105,8 @@ final class RequestRouter: EnvironmentAccess {
             rejection.closes = true
             return responder.send(handle, rejection)
         }
-        // The out-of-service check comes before authentication, because authentication relies on the
-        // replicated state too.
+        // Check for being out of service before authenticating, because authentication also relies on the
+        // replicated state, which may be wrong.
         if serviceState.rejects(plan, on: handle) { return }
 
         if hasUsers || connectionInfo.certificate != nil, !core.node.replica.keyspace.access.isEnabled {
@@ -176,7 +176,8 @@ final class RequestRouter: EnvironmentAccess {
         dispatch(plan, of: request, on: handle)
     }
 
-    /// Merges the timestamp that a request carries. If it is invalid, rejects the request and returns false.
+    /// Merges a request's hybrid timestamp into this node's clock. If the timestamp is invalid, rejects the
+    /// request and returns false.
     private func acceptsClock(of request: Request, on handle: RequestHandle) -> Bool {
         switch responder.nativeAPI.clock(of: request) {
         case .none: return true

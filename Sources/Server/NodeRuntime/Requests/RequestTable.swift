@@ -4,7 +4,8 @@ import HTTPServer
 import Primitives
 import Store
 
-/// A request that waits for the replica. Rare and large cases are boxed, so that the others move cheaply.
+/// A request that waits for the replica. Rare and large cases are `indirect`, which keeps the enum small and
+/// cheap to move.
 enum PendingRequest {
     /// A write of one command.
     case write(RequestHandle, WritePlan)
@@ -12,7 +13,7 @@ enum PendingRequest {
     case importing(ImportState)
     /// A read that waits for its ReadIndex round.
     case read(RequestHandle, ReadPlan, since: Instant)
-    /// A linearizable request about the node.
+    /// A request about the node, such as its status, that waits for a ReadIndex round to be linearizable.
     indirect case local(RequestHandle, LocalPlan)
     /// A message to a recipient that this node does not know yet.
     indirect case message(RequestHandle, MessagePlan)
@@ -20,9 +21,9 @@ enum PendingRequest {
     indirect case messages(RequestHandle, [MessagePlan], RequestTraits)
     /// A read of log entries from disk.
     indirect case log(RequestHandle, LocalPlan)
-    /// The renewal of a connection's held lease.
+    /// The renewal of a lease that the node keeps alive for a connected client.
     case renewal(RequestHandle, since: Instant)
-    /// The removal of logged messages from an inbox.
+    /// The removal of inbox messages from the replicated state.
     indirect case removingMessages(MessageRemoval)
     /// A request that has not been authorized yet.
     indirect case authorizing(RequestHandle, PendingAuthorization)
@@ -36,7 +37,7 @@ enum PendingRequest {
     struct MessageRemoval {
         var inbox: String
         var numbers: [UInt64]
-        /// The client that acknowledged them; nil if they were consumed on delivery.
+        /// The client that acknowledged the messages; nil if they were consumed on delivery.
         var client: (handle: RequestHandle, plan: LocalPlan)?
     }
 
@@ -69,7 +70,7 @@ enum PendingRequest {
     }
 }
 
-/// The requests that wait for the replica, by the token that identifies them to it.
+/// The requests that wait for the replica, keyed by the token that the replica returns with each result.
 struct RequestTable {
     private var byToken: [UInt64: PendingRequest] = [:]
     private var lastToken: UInt64 = 0

@@ -23,7 +23,8 @@ final class WriteHandler: LoopComponent {
     private let longPolls: LongPollManager
     private let membershipWaits: MembershipChangeWaits
     private let coordination: CoordinationHandler
-    /// Large responses to committed writes that wait for memory, one per connection at most.
+    /// Large responses to committed writes, deferred until there is memory to render them. There is at most
+    /// one per connection.
     private var deferredResponses:
         [(handle: RequestHandle, plan: WritePlan, outcome: Outcome, context: ResponseContext)] = []
 

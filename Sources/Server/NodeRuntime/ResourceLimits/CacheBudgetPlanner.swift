@@ -1,12 +1,12 @@
 import Primitives
 import Store
 
-/// Decides which budget the leader proposes for the replicated caches. It is based on the smallest memory
-/// limit among the members, since each holds the whole state.
+/// Decides which memory budget the leader proposes for the replicated caches. The budget follows the smallest
+/// memory limit among the members, because every member stores the whole state.
 struct CacheBudgetPlanner {
     /// The header in which a node sends its memory limit to its peers, in bytes.
     static let header = "Parley-Memory-Limit"
-    /// The minimum time between proposals, within which the previous one is usually applied.
+    /// The minimum time between proposals. It is usually long enough for the previous proposal to be applied.
     static let interval = Instant.TimeAmount.milliseconds(200)
 
     private let ownLimit: Int
@@ -20,14 +20,14 @@ struct CacheBudgetPlanner {
         peerLimits[peer] = text.flatMap { Int($0) }.flatMap { $0 > 0 ? $0 : nil }
     }
 
-    /// Returns the budget to propose now, or nil if the state needs none.
+    /// Returns the cache budget to propose now, or nil if no proposal is needed.
     mutating func proposal(
         for state: borrowing Keyspace, peers: [NodeID], isMemoryFull: Bool, at now: Instant
     ) -> CacheBudget? {
         guard now >= nextProposal, state.agreedLevel >= .cacheBudget else { return nil }
         let current = state.coordination.budget
-        // A member whose memory limit this process has not received yet may be the one that determined the
-        // current budget, so assume that it has that limit.
+        // For a member that has not reported its memory limit yet, assume the limit behind the current
+        // budget, because that member may be the one that determined it.
         let assumed = current.isSet ? current.memoryLimit : .max
         let limit = peers.map { peerLimits[$0] ?? assumed }.reduce(ownLimit, min)
         let isChanged = limit != current.memoryLimit || isMemoryFull != current.isMemoryFull

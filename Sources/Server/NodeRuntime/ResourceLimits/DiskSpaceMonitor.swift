@@ -7,7 +7,8 @@ import Replication
 import Store
 import WAL
 
-/// Watches the free space of the data directory, and frees some by checkpoints when it is low.
+/// Monitors the free disk space of the data directory. When space is low, it requests checkpoints so that the
+/// log can be compacted.
 final class DiskSpaceMonitor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -16,8 +17,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     var isLogShort = false
     /// Set while the disk has too little free space.
     private(set) var shortage: ResourcePressure?
-    /// The free and required disk space, set only while the node depends on its preallocated space to keep
-    /// running.
+    /// The free and the required disk space. Set only while the disk is so full that the node relies on its
+    /// preallocated files (the reserve and the spare log segment).
     private(set) var reserveUse: (free: Int, needed: Int)?
     /// When to request the next checkpoint to free disk space, and the backoff after that.
     private var nextReclaim = Instant.zero
@@ -46,7 +47,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         let needed = checkpointBytes + segment
         let free = disk.free
         if disk.free < needed + segment {
-            // Preallocated space counts as free. It is looked up only when it matters.
+            // Count the node's preallocated files as free space. They are looked up only when space is low.
             disk.free += (reserve.isAllocated ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
         } else {
             reserve.allocate()
@@ -80,8 +81,8 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         return names?.contains { $0.hasSuffix(".spare") } ?? false
     }
 
-    /// Requests another checkpoint if that would shrink the log or replace larger checkpoints. Two
-    /// consecutive checkpoints free all deleted data.
+    /// Requests another checkpoint if that would shrink the log or replace larger checkpoints. It takes two
+    /// consecutive checkpoints to free the space of all deleted data.
     private func reclaimSpace(segment: Int) {
         nextReclaim = now + reclaimInterval
         let kept = ((try? configuration.checkpointStore.list()) ?? []).reduce(0) { $0 + $1.bytes }

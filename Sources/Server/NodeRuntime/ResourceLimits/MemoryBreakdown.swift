@@ -6,7 +6,7 @@ struct MemoryBreakdown {
     let usage: MemoryUsage
     let budgets: [(category: MemoryCategory, bytes: Int)]
 
-    /// The part of `used` that `counted` does not explain becomes the category `other`.
+    /// Any memory in `used` that `counted` does not account for is reported in the category `other`.
     init(counted: MemoryUsage, used: Int, caches: CacheBudget, entryCache: Int, inboxes: Int, responses: Int)
     {
         var usage = counted

@@ -8,12 +8,13 @@ struct MemoryBudget: Sendable, Equatable {
     /// The process's memory limit, in bytes.
     let limit: Int
 
-    /// The usage at which warnings are logged and the history is compacted. It is below ``full`` even for
-    /// small limits.
+    /// The usage at which warnings are logged and the revision history is compacted. It is below ``full``
+    /// even for small limits.
     var warning: Int { min(limit / 5 * 4, full / 10 * 9) }
     /// The usage at which writes that add data are rejected.
     var full: Int { limit - min(max(limit / 8, 40 << 20), limit / 4, 2 << 30) }
-    /// The usage at which even writes that complete existing work are rejected, if they add to the state.
+    /// The usage at which all writes that grow the state are rejected, even those that finish work in
+    /// progress, such as completing a task.
     var critical: Int { limit - (limit - full) / 3 }
 
     /// The budget within which a follower loads a snapshot while keeping its old state in memory. It is well
@@ -21,15 +22,16 @@ struct MemoryBudget: Sendable, Equatable {
     /// speed meanwhile.
     var forSecondState: MemoryBudget { MemoryBudget(limit: limit / 3 * 2) }
 
-    /// Returns the bytes of writes to allow until the next check. Each write is in memory several times until
-    /// it is replicated: as received, for the log, for the peers, and in the store.
+    /// Returns how many bytes of writes to allow until the next memory check. It is a quarter of the free
+    /// memory, because a write is held as received, for the log, for the peers and in the store.
     func writeAllowance(using used: Int) -> Int { max(0, full - used) / 4 }
 
-    /// Returns the bytes to allow until the next check for writes that complete existing work, which may use
-    /// memory up to ``critical``.
+    /// Returns how many bytes to allow until the next memory check for writes that finish work in progress,
+    /// such as completing a task. They may use memory up to ``critical``.
     func reserve(using used: Int) -> Int { max(0, critical - used) / 4 }
 
-    /// Returns the limit on buffered response bytes: half of the memory that would be free without them.
+    /// Returns the limit on buffered response bytes: half of the memory that would be free if no responses
+    /// were buffered.
     func responseLimit(using used: Int) -> Int { max(limit / 16, (full - used) / 2) }
 
     /// Scales a buffer's usual size limit down to fit this budget.

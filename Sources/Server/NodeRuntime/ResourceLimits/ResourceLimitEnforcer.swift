@@ -20,7 +20,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let buffers: ResponseBuffers
     private let submitter: CommandSubmitter
     private let diskSpace: DiskSpaceMonitor
-    /// Reports the cluster's shortage and this node's own to the peers.
+    /// Sends the peers the cluster's memory or disk shortage (first argument) and this node's own (second
+    /// argument).
     private let publish: (ResourcePressure?, ResourcePressure?) -> Void
     /// Measures the process's memory in bytes.
     private let measureMemory: () -> Int
@@ -69,7 +70,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     }
 
     func recordLogSpace(isShort: Bool) {
-        // The next resource check passes this on, together with the free space.
+        // Only record the flag and trigger a resource check, which reports the shortage together with the
+        // free space.
         diskSpace.isLogShort = isShort
         usage.nextCheck = .zero
     }
@@ -119,7 +121,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     }
 
     /// Whether every write admitted since the last check has been applied, and so shows in the memory usage.
-    /// A small allowance is then renewed early, so that a fast client is not rejected while memory is free.
+    /// If so, a small write allowance is renewed early, so that a fast client is not rejected while memory is
+    /// free.
     private var hasSettledWrites: Bool {
         // `inout`, because reading the property would copy the node.
         func read(_ node: inout Node) -> Bool {
@@ -128,10 +131,10 @@ final class ResourceLimitEnforcer: LoopComponent {
         return core.pending.isEmpty && read(&core.node)
     }
 
-    /// The error for a write that was rejected for lack of memory or disk space. If no shortage is known yet,
-    /// recent writes exceeded the leader's write allowance. All nodes hold the same state, so the leader uses
-    /// about as much memory as this node. If this node has enough free memory, the cause must be the leader's
-    /// disk.
+    /// The error for a write that was rejected for lack of memory or disk space.
+    ///
+    /// If no shortage has been reported yet, the cause is inferred. The leader stores the same state as this
+    /// node, so if this node has plenty of free memory, the leader's disk must be the cause.
     var rejectionReason: (code: ProblemCode, detail: String?) {
         let hasMemory = usage.budget.writeAllowance(using: usage.used) > 64 << 20
         guard let shortage = usage.clusterPressure ?? usage.diskPressure ?? (hasMemory ? nil : memoryShortage)
@@ -159,7 +162,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     func checkpointEnded(hasFailed: Bool) {
         usage.frozenState = nil
         if hasFailed, diskSpace.releaseReserve() { usage.wantsCheckpoint = true }
-        // Force another trim, to release the memory that the checkpoint held.
+        // Inflate the recorded peak, so that the next check returns the memory that the checkpoint used to
+        // the kernel.
         usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, stateBytes + 16 << 20)
         guard usage.wantsCheckpoint else { return }
         usage.wantsCheckpoint = false
@@ -181,8 +185,8 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, state)
         usage.peakState = max(usage.peakState, state)
         usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, usage.used - state)
-        // If the state was replaced by one of the same size, the freed memory shows only as increased
-        // overhead.
+        // Decide whether enough memory was freed to return it to the kernel. Check the overhead too: if a
+        // state of the same size replaced the old one, the freed memory shows only there.
         let isFreed =
             usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
             || usage.used - state - usage.minOverheadSinceTrim > usage.budget.limit / 8
@@ -204,9 +208,9 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.nextUrgentTrim = now + (Clock.now() - start) * 10
     }
 
-    /// Whether the checkpoint in progress uses too much memory. A checkpoint keeps a copy of the state in
-    /// memory until it is on disk. That is too costly if most of the copied data has since been deleted, or
-    /// is being overwritten by writes that can't be rejected, as on a follower that is catching up.
+    /// Whether the checkpoint in progress uses too much memory. A checkpoint retains a copy of the state
+    /// until it is on disk. The copy is costly if most of its data has since been deleted, or is being
+    /// overwritten by writes that can't be rejected, as on a follower that is catching up.
     private func isCheckpointTooCostly(state: Int) -> Bool {
         guard let frozen = usage.frozenState, frozen > 16 << 20 else { return false }
         let hasGrown = usage.used - usage.usedAtFreeze > (usage.budget.limit - usage.budget.full) / 4
@@ -217,7 +221,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     /// Each further call halves what is left.
     private func compactHistory() {
         let keyspace = core.node.replica.keyspace
-        // The member that is low on memory may have a far smaller limit than this one.
+        // Use the memory limit of the member that is low on memory, which may be far smaller than this
+        // node's.
         let limit =
             usage.clusterPressure.flatMap { $0.kind == .memory ? $0.threshold : nil } ?? usage.budget.limit
         guard now >= usage.nextCompaction, keyspace.historyBytes > min(limit, usage.budget.limit) / 64,

@@ -12,7 +12,8 @@ struct ResourceMonitor {
     /// The memory in use at the last check.
     var used = 0
     var nextCheck = Instant.zero
-    /// The earliest time for an early check; `.never` while the write allowance is large.
+    /// The earliest time for a check ahead of schedule, to renew a small write allowance; `.never` while the
+    /// allowance is large.
     var earlyCheck = Instant.never
     /// This node's own memory and disk pressure.
     var memoryPressure: ResourcePressure?
@@ -22,12 +23,12 @@ struct ResourceMonitor {
     /// The resource pressure that peers have reported, and when each report expires.
     private var peerReports: [NodeID: (shortage: ResourcePressure, until: Instant)] = [:]
 
-    /// The largest size of the state since memory was last trimmed.
+    /// The largest size of the state since free heap memory was last returned to the kernel.
     var peakStateSinceTrim = 0
     var nextTrim = Instant.zero
     /// The earliest time of a trim that is needed to keep accepting writes.
     var nextUrgentTrim = Instant.zero
-    /// The lowest memory usage outside the state since memory was last trimmed.
+    /// The lowest memory usage outside the state since free heap memory was last returned to the kernel.
     var minOverheadSinceTrim = 0
     /// The memory in use when the current checkpoint started.
     var usedAtFreeze = 0
@@ -43,7 +44,7 @@ struct ResourceMonitor {
     var nextWarning = Instant.zero
     /// Whether the rejection of writes has been logged.
     var hasLoggedFull = false
-    /// The earliest time of the next history compaction.
+    /// The earliest time of the next compaction of the revision history.
     var nextCompaction = Instant.zero
 
     init(budget: MemoryBudget) {
@@ -74,16 +75,16 @@ struct ResourceMonitor {
     /// Whether this node has too little memory to accept writes that add data.
     func isFull(state: Int) -> Bool { localAllowance(state: state) < 1 << 20 }
 
-    /// Returns the bytes of writes that the member with the smallest limit can accept until the next check.
-    /// That member reports memory pressure itself, but a burst could exceed its limit before the report
-    /// arrives.
+    /// Returns how many bytes of writes the member with the smallest memory limit can accept until the next
+    /// check. That member also reports memory pressure itself, but a burst could exceed its limit before the
+    /// report arrives.
     func clusterAllowance(state: Int, smallestLimit: Int) -> Int {
         guard (1..<budget.limit).contains(smallestLimit) else { return .max }
         return max(MemoryBudget(limit: smallestLimit).critical - state, smallestLimit / 16) / 2
     }
 
-    /// The bytes still available for writes that complete existing work: the minimum over this node and every
-    /// peer that is under memory pressure.
+    /// The bytes still available for writes that finish work in progress, such as completing a task. It is
+    /// the minimum over this node and every peer under memory pressure.
     var memoryReserve: Int {
         peerReports.values.map(\.shortage).filter {
             $0.kind == .memory && $0.threshold > 0 && $0.current >= 0
@@ -94,9 +95,8 @@ struct ResourceMonitor {
 
     /// Returns the reason, if any, why the whole cluster should reject writes that add data.
     ///
-    /// Low memory on any one node is a reason, because all nodes hold the same state, and a node that runs
-    /// out of memory could not load that state again. Disk space is sufficient as long as a majority has
-    /// enough. Followers adopt the leader's decision.
+    /// Low memory on any node is a reason, because every node must hold the whole state. Low disk space is a
+    /// reason only if no majority has enough. Followers adopt the leader's decision.
     func findClusterPressure(leader: NodeID?, localID: NodeID, members: Int) -> ResourcePressure? {
         if let memoryPressure { return memoryPressure }
         if let leader, leader != localID { return peerReports[leader]?.shortage }

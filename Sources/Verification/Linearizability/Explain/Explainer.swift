@@ -6,10 +6,9 @@ let trialBudget = 100_000
 /// Turns a checker's finding into a counterexample: a minimal set of inconsistent operations, the offending
 /// operation, and the responses that would have been valid.
 ///
-/// A smaller history must fail for the same reason as the full one, not because an operation is missing. So
-/// only reads are removed outright, which just drops a constraint. A discarded write becomes a write with an
-/// unknown outcome: it may take effect at any later time, or never. If the relaxed history is not
-/// linearizable, neither is the full history, and the remaining operations are inconsistent by themselves.
+/// Shrinking must not create a new violation. Removing a read is safe, because that only drops a constraint.
+/// A write is never removed; its outcome becomes unknown, so it may take effect at any later time or never.
+/// If this relaxed history is not linearizable, neither is the full one.
 struct Explainer {
     /// Checks a candidate history, restricted to the given keys.
     typealias Check = (History, Set<[UInt8]>?) -> CheckResult
@@ -19,7 +18,8 @@ struct Explainer {
     private let check: Check
     private let keys: Set<[UInt8]>
     private let budget: ShrinkBudget
-    /// The levels of detail to try, in order.
+    /// The sets of response fields to check while shrinking (see `Detail`), in the order in which they are
+    /// tried.
     private let details: [Detail]
 
     /// `limit` is the number of operations that may be checked, summed over all candidate histories.
@@ -56,7 +56,7 @@ struct Explainer {
         }
         example.operations = reduction.kept
         example.isMinimal = reduction.isMinimal
-        // Explaining the counterexample gets a separate, smaller budget.
+        // Finding the offending operation gets a fresh budget, one fifth of the shrinking budget.
         budget.reset(5)
         example.culprit = culprit(reduction.candidate) ?? finding.culprit
         if let culprit = example.operations.first(where: { $0.id == example.culprit }) {

@@ -19,7 +19,8 @@ final class ShrinkBudget {
         return true
     }
 
-    /// Records an undecided check, which is the most expensive kind.
+    /// Records a check that ended without a verdict. Such checks are the most expensive, so their number is
+    /// limited separately.
     func recordUndecided() { failures -= 1 }
 
     /// Resets the budget to its original size divided by `divisor`.
@@ -29,12 +30,12 @@ final class ShrinkBudget {
     }
 }
 
-/// Shrinks a failing history while keeping it failing. See `Explainer` for what discarding an operation
-/// means. Discarding operations can only remove violations.
+/// Shrinks a failing history while keeping it failing. A discarded read is removed, and a discarded write
+/// gets an unknown outcome, so discarding never adds a violation.
 ///
-/// It first grows a counterexample from the offending operation, adding related operations first, because
-/// small candidates are fastest to check. If that fails, it shrinks the full history by delta debugging
-/// (Zeller and Hildebrandt, 2002). Finally it tries to discard each remaining operation.
+/// The shrinker first builds a counterexample up from the offending operation, adding related operations
+/// first, because small candidates are fastest to check. If that fails, it shrinks the full history by delta
+/// debugging (Zeller and Hildebrandt, 2002). Finally it tries to discard each remaining operation.
 struct HistoryShrinker {
     private let operations: [HistoryOperation]
     private var isKept: [Bool]
@@ -60,11 +61,13 @@ struct HistoryShrinker {
         operations.indices.filter { isKept[$0] && operations[$0].hasResponse }.map { operations[$0] }
     }
 
-    /// The current history: the kept operations, plus discarded writes with unknown outcomes.
+    /// The shrunk history so far: the kept operations, plus the discarded writes with their outcomes changed
+    /// to unknown.
     var candidate: [HistoryOperation] { candidate(isKept) }
 
-    /// Discards the operations that returned after the violation, if a check at full detail can locate it.
-    /// Returns the index of the likely offending operation, falling back to the one with id `culprit`.
+    /// Finds the first point at which the history fails, checking all response fields, and discards the
+    /// operations that returned later. Returns the index of the likely offending operation, or else of the
+    /// operation with id `culprit`.
     mutating func locate(
         _ culprit: Int?, isWrong: @escaping ([HistoryOperation]) -> Bool?
     ) -> Int? {
@@ -74,8 +77,8 @@ struct HistoryShrinker {
         }
         fitsBudget = true
         cutEnd()
-        // The history is valid without the operation that returned last, so every counterexample includes
-        // that operation.
+        // The remaining history is valid without the operation that returned last, so that operation is part
+        // of every counterexample.
         return completedIndices().max { a, b in
             (operations[a].returned ?? .max, a) < (operations[b].returned ?? .max, b)
         }
@@ -169,7 +172,8 @@ struct HistoryShrinker {
 
     private func candidate(keeping indices: [Int]) -> [HistoryOperation] { candidate(flags(indices)) }
 
-    /// Discards everything after the earliest return at which the history already fails.
+    /// Finds the earliest response at which the history already fails, and discards the operations that
+    /// returned after it.
     private mutating func cutEnd() {
         let order = completedIndices().sorted {
             (operations[$0].returned ?? 0) < (operations[$1].returned ?? 0)
@@ -177,7 +181,7 @@ struct HistoryShrinker {
         cut(order.reversed())
     }
 
-    /// Discards everything before the latest invocation from which the history still fails.
+    /// Discards as many of the earliest invoked operations as possible while the history still fails.
     private mutating func cutStart() {
         cut(completedIndices().sorted { operations[$0].invoked < operations[$1].invoked })
     }
@@ -229,8 +233,8 @@ struct HistoryShrinker {
         for (index, operation) in operations.enumerated() where isKept[index] && operation.hasResponse {
             end = max(end, operation.returned ?? .max)
         }
-        // An operation that was invoked after all kept operations had returned cannot have affected their
-        // responses.
+        // Omit operations invoked after all kept operations had returned, because they cannot have affected
+        // the kept responses.
         return operations.enumerated().compactMap { index, operation in
             if isKept[index], operation.hasResponse { return operation }
             guard operation.isIndeterminateWrite || operation.hasChanged, operation.invoked <= end else {

@@ -8,9 +8,9 @@ struct CompiledHistory {
     let values: ValueTable
     /// The metadata to track for each key, indexed like `keys`.
     let traits: [KeyTraits]
-    /// Each operation's request and result per key, sorted by key. Empty for operations that impose no
-    /// constraint: reads without a response and writes reported as not applied. A transaction with an unknown
-    /// outcome lists every write that it might perform, possibly several for one key.
+    /// Each operation's request and result, split by key and sorted by key. Empty for reads without a
+    /// response and for writes reported as not applied, which constrain nothing. A transaction with an
+    /// unknown outcome lists every write that it might perform, possibly several per key.
     let parts: [[KeyPart]]
     /// Whole transactions by operation index. Empty if only some keys are checked.
     let transactions: [Int: ExactTransaction]
@@ -271,7 +271,8 @@ struct Compiler {
 
     func deleteRange(_ selection: KeySelection, _ count: Int) -> [KeyPart] {
         let keys = select(selection)
-        // The number of deleted keys says something about each key only if the check covers all keys.
+        // Infer that every key in the range existed only if all keys are being checked and the deleted count
+        // equals their number.
         let didExist = isWhole && count == keys.count ? true : nil
         let result: KeyPart.Result = count == 0 ? .absent : .done(KeyObservation(), existed: didExist)
         return keys.map { KeyPart(key: $0, action: .delete(nil, mustExist: false), result: result) }
@@ -346,7 +347,8 @@ extension KeyRejection {
         case .notFound: self = .notFound
         case .notAnInteger, .step(_, .notAnInteger): self = .notAnInteger
         case .overflow, .step(_, .overflow): self = .overflow
-        // Only transactions are rejected with `conditions`, and separate code splits transactions by key.
+        // Not expected here: only transactions are rejected with `conditions`, and they are compiled by
+        // separate code.
         case .conditions: self = .condition(current: nil, isReported: false)
         }
     }

@@ -1,6 +1,6 @@
-// Compiles each transaction in two forms. The whole form is for the final replay of all keys together. The
-// per-key form is for the searches that run first. It assumes that conditions on other keys may be true or
-// false, so it may miss a violation but never reports a false one.
+// Compiles each transaction in two forms: whole, for the final replay of all keys together, and split by key,
+// for the faster searches that run first. The split form ignores conditions on other keys, so it may miss a
+// violation but never reports a false one.
 
 extension Compiler {
     /// Compiles a whole transaction with its reported results.

@@ -25,7 +25,8 @@ struct ExactStep {
     /// The revision of the step, if it changes anything.
     let revision: UInt64
 
-    /// Applies the step and returns whether it wrote the key, or nil if the reported result is impossible.
+    /// Applies an operation to the key's state. Returns whether it wrote the key, or nil if its reported
+    /// result is impossible.
     func apply(_ part: KeyPart, _ state: inout ExactKey?) -> Bool? {
         switch (part.action, part.result) {
         case (.delete(let condition, let mustExist), .absent):

@@ -1,4 +1,4 @@
-// The representation of transactions that `JointReplay` executes.
+// Transactions in the form used by the search over all keys together (`JointReplay`).
 
 /// A transaction over key indices, with its reported results.
 struct ExactTransaction {

@@ -10,8 +10,8 @@ final class KeyRules: Sendable {
     let values: ValueTable
     /// The metadata to track for each key, by key index.
     let traits: [KeyTraits]
-    /// Returns whether a completed write reported this revision for the key. If so, the revision cannot
-    /// belong to a write whose revision is still unknown.
+    /// Returns whether a completed write of the key reported creating this revision. If so, no other write
+    /// can have created it.
     let isOwned: @Sendable (_ key: Int, _ revision: UInt64) -> Bool
 
     init(

@@ -6,7 +6,8 @@ enum RevisionTag: Hashable {
     case untracked
     /// A known revision.
     case exact(UInt64)
-    /// The revision is not known yet, because no response has reported it. It is at least `from`.
+    /// The write `by` created the revision, but no response has reported its number yet. The number is at
+    /// least `from`.
     case pending(by: Int32, from: UInt64)
 }
 

@@ -11,9 +11,9 @@ struct KeyStep {
     /// Identifies the operation being applied. If it writes without reporting a revision, the key's pending
     /// revision is tagged with this id.
     let writer: Int32
-    /// The lowest revision that the step can have, if it does not report one.
+    /// The lowest revision that the operation can create, if it writes without reporting a revision.
     let slot: UInt64
-    /// The highest revision that the step can see.
+    /// The highest revision that the operation can observe.
     let horizon: UInt64
     /// The previously unknown revisions that this step revealed. The caller applies them to the other keys.
     private(set) var resolutions: [Resolution] = []
@@ -112,7 +112,8 @@ struct KeyStep {
         case .untracked: return true
         case .exact(let revision): return revision == reported
         case .pending(let writer, let from):
-            // A write that does not report its own revision may still report it as the creation revision.
+            // The reported revision must be possible for the pending write. It may exceed `horizon` if that
+            // write is this operation, which can report it as the key's creation revision.
             guard reported >= from, reported <= horizon || writer == self.writer,
                 !rules.isOwned(key, reported)
             else {

@@ -62,12 +62,11 @@ struct ModelOperation {
     }
 }
 
-/// A revision that a response observed but that no write reported creating. A write with an unknown outcome
-/// must have created it.
+/// A revision that a response observed but that no write reported creating, so a write with an unknown
+/// outcome must have created it.
 ///
-/// Tracking these revisions lets the search place that write in time. Otherwise the search would notice the
-/// missing write only at the operation that observed the revision, and would backtrack through all earlier
-/// operations.
+/// Tracking these lets the search insert that write at the right point. Otherwise it would notice the missing
+/// write only at the observing operation, and backtrack through all earlier ones.
 struct Witness {
     var revision: UInt64
     var key: Int
@@ -117,8 +116,8 @@ struct ModelCore {
         self.witnesses = witnesses.sorted { ($0.revision, $0.key) < ($1.revision, $1.key) }
     }
 
-    /// Returns whether all observations of revisions above `clock` and up to `last` are satisfied. Must be
-    /// called before the store advances past `last`.
+    /// Returns whether the key states match what responses observed at revisions above `clock` and up to
+    /// `last`. Must be called before the model's revision advances past `last`.
     func isSatisfied(above clock: UInt64, through last: UInt64, _ state: (Int) -> KeyState) -> Bool {
         var low = 0
         var high = witnesses.count
@@ -186,7 +185,8 @@ struct SingleKeyModel: SearchModel {
         var step = KeyStep(
             rules: core.rules, key: 0, writer: Int32(index), slot: position.slot, horizon: position.horizon)
         guard step.apply(operation.parts[0], &next.key) else { return nil }
-        // Observing a revision implies that the store had reached it.
+        // An operation that observed a revision shows that the store had reached it, so advance the model's
+        // revision (`clock`).
         if core.slots != nil { for seen in step.resolutions { next.clock = max(next.clock, seen.revision) } }
         return next
     }
@@ -237,7 +237,7 @@ struct MultiKeyModel: SearchModel {
         return apply(core.optional[index], &next, writer: ~Int32(index)) && next != state ? next : nil
     }
 
-    /// Returns whether the step is possible.
+    /// Applies an operation to all of its keys. Returns false if its reported result is impossible.
     private func apply(_ operation: ModelOperation, _ keys: inout [KeyState], writer: Int32) -> Bool {
         for part in operation.parts {
             var step = KeyStep(rules: core.rules, key: part.key, writer: writer, slot: 0, horizon: .max)

@@ -4,7 +4,7 @@
 /// For each value, it counts the operations that require it and those that can produce it. When values are
 /// written only once, this rejects most orders at the first wrong step.
 struct ValueTokens {
-    /// The token of an untracked value.
+    /// The token (integer ID) that stands for any value that is not tracked.
     static let none = -1
 
     /// For each completed operation, the id of the value that the key must have before it (`needs`) and of
@@ -30,7 +30,7 @@ struct ValueTokens {
         for part in optional { mayProduce.append(token(of: ValueTokens.producedContent(part))) }
     }
 
-    /// Returns the token of a value, or `none` if no operation requires it.
+    /// Returns the integer ID of a value, or `none` if no operation needs to observe that value.
     func token(of value: Value?) -> Int {
         token(of: value.map { .value($0) } ?? .absent)
     }

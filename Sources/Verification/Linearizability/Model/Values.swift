@@ -2,8 +2,8 @@
 
 /// A value of a key.
 struct Value: Hashable {
-    /// The number itself if `isNumber`, otherwise an index into the table. Index 0 represents all unobserved
-    /// values.
+    /// The number itself if `isNumber`, otherwise an index into `ValueTable`. Index 0 represents all values
+    /// that no operation observed.
     let code: Int64
     /// Whether the value is the decimal text that an increment would write for `code`.
     let isNumber: Bool

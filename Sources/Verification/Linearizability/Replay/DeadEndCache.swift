@@ -6,7 +6,7 @@ struct StateFingerprint: Hashable {
     private var one: UInt64 = 0
     private var other: UInt64 = 0
 
-    /// Adds or removes a component.
+    /// Adds a component to the fingerprint, or removes it if already present (XOR).
     mutating func toggle(_ component: UInt64, kind: UInt64) {
         one ^= mixed(component &* 0x9E37_79B9_7F4A_7C15 &+ kind)
         other ^= mixed(mixed(component) ^ (kind &+ 1) &* 0xD6E8_FEB8_6659_FD93)
@@ -27,12 +27,12 @@ extension ExactKey {
     }
 }
 
-/// The search states that are known dead ends. Writes with unknown outcomes are grouped into classes of
-/// identical writes, and each dead end records how many writes of each class were used. Reaching the same
-/// state with at least as many used in every class is also a dead end.
+/// The search states that are known dead ends. Identical writes with unknown outcomes form a class, and each
+/// dead end records how many writes of each class were used. The same state with at least as many used in
+/// every class is also a dead end.
 ///
-/// Every class counts, even one unrelated to the keys that caused the failure. One of its writes could
-/// account for a revision, leaving another write available for later.
+/// Classes on unrelated keys count too, because such a write could fill a missing revision and so free
+/// another write for later.
 struct DeadEndCache {
     private struct Entry {
         /// The classes of identical writes from which at least one write was used.

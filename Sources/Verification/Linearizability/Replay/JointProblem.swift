@@ -27,8 +27,8 @@ struct JointProblem {
         var isWrite: Bool
         /// For a range delete, the number of deleted keys.
         var total: Int?
-        /// The whole transaction, if the operation is one. It is applied in place of `parts`, which then only
-        /// record what it observed.
+        /// The whole transaction, if the operation is one. The replay then applies the transaction, and uses
+        /// `parts` only for the observed key states.
         var transaction: ExactTransaction?
     }
 
@@ -62,7 +62,7 @@ struct JointProblem {
     /// Writes with unknown outcomes, grouped into classes. The writes in a class differ only in start time,
     /// and are sorted by start time.
     private(set) var classes: [[OptionalWrite]] = []
-    /// The revisions that responses claim to have created.
+    /// The revisions that completed writes reported creating, and the free revisions between them.
     let slots: RevisionSlots
     /// The key states that responses reported, sorted by revision.
     private(set) var observations: [Observation] = []
@@ -76,8 +76,8 @@ struct JointProblem {
     var isDense: Bool
     /// Whether any condition compares revisions by order rather than equality.
     private(set) var ordersRevisions = false
-    /// Returns whether a revision is mentioned anywhere. All other revisions are interchangeable, unless
-    /// their order matters.
+    /// Returns whether the search must try this revision specifically, because a request or response mentions
+    /// it or a condition compares revisions by order. All other revisions are interchangeable.
     func isNamed(_ revision: UInt64) -> Bool {
         if ordersRevisions { return true }
         if slots.isTaken(revision) { return true }
@@ -190,8 +190,8 @@ struct JointProblem {
     private mutating func collect(_ operation: HistoryOperation, _ named: inout Set<UInt64>) {
         guard case .transaction(let transaction, _) = operation.action else { return }
         named.formUnion(operation.reportedRevisions.map(\.rawValue))
-        // A key's creation revision may appear only as the number found by a failed condition. Such a number
-        // may also be a version or a count, but including those is harmless.
+        // Include the numbers that failed conditions reported, because a key's creation revision may appear
+        // only there. Some are versions or counts, but including those is harmless.
         if case .ok(let response, _) = operation.outcome {
             named.formUnion(response.failed.compactMap(\.found))
         }

@@ -1,15 +1,16 @@
 // Searches for an order of all operations on all keys that explains every response and revision. The search
 // is sound and complete unless the budget runs out.
 //
-// Most operations report their revision, which fixes their position. The remaining choices are:
+// Most operations report their revision, which fixes their position. For the others:
 //
-//  - A read-only operation without a revision is applied as soon as it fits, because any valid order stays
-//    valid with the operation moved there.
-//  - A write with an unknown outcome takes an unclaimed revision. Revisions that are never mentioned differ
-//    only in order, so the lowest represents them all.
-//  - An observed but unclaimed revision must be created by some write before the search moves past it.
+//  - A read-only operation without a revision is applied as soon as its response fits. Doing so never rules
+//    out a valid order.
+//  - A write with an unknown outcome takes a revision that no write reported. Of the revisions that no
+//    operation mentions, only the lowest is tried.
+//  - A revision that was observed, but not reported by any write, must be assigned to a write before the
+//    search moves past it.
 //
-// The search is an iterative depth-first search. It backtracks through an undo trail and memoizes dead ends.
+// The search is depth-first and iterative. It backtracks with an undo log and caches dead ends.
 
 import Primitives
 
@@ -28,7 +29,7 @@ struct JointReplay {
 
     /// A possible next step.
     private enum Choice {
-        /// A required operation, at this revision if it changes anything.
+        /// Applies the completed operation with this index. If it writes, it creates the revision `at`.
         case required(Int, at: UInt64)
         /// Applies the next unused write from a class of identical writes with unknown outcomes, at this
         /// revision.
@@ -113,7 +114,8 @@ struct JointReplay {
 
     // MARK: Choices
 
-    /// The earliest return time of a remaining required operation. Operations invoked later must wait.
+    /// The earliest return time of any completed operation not yet applied. Operations invoked after that
+    /// time cannot be applied yet.
     private var horizon: Int64 { problem.required[problem.byEnd[ended]].end }
 
     /// Applies an operation that can run now and that rules out no other choice, so it never needs
@@ -182,8 +184,8 @@ struct JointReplay {
             && problem.unclaimedObserved[currentFingerprint] <= upper
     }
 
-    /// Returns the revisions that a write could have created if it reported none, up to the next operation
-    /// whose revision is known.
+    /// Returns the candidate revisions for a write that reported none. They all precede the next operation
+    /// with a known revision.
     private func freeRevisions() -> [UInt64] {
         var limit = UInt64.max
         if nextPinned < problem.pinned.count {
@@ -252,8 +254,8 @@ struct JointReplay {
 
     // MARK: Steps
 
-    /// Applies a choice unless it leads to a known dead end. A choice without alternatives has no cursor and
-    /// skips the dead-end check.
+    /// Applies a choice unless it leads to a known dead end. `cursor` is nil for a forced choice, which skips
+    /// the dead-end check.
     private mutating func enter(_ choice: Choice, cursor: Cursor?) -> Bool {
         guard push(choice, cursor: cursor) else { return false }
         guard let cursor, choice.isBranch, memo.contains(currentFingerprint, used: usedOfClass) else {

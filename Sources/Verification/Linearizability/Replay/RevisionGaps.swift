@@ -17,7 +17,7 @@ struct RevisionGaps {
     private let last: (revision: UInt64, id: Int)?
     private let slots: RevisionSlots
     /// For each key, the revision ranges in which it was observed unchanged, sorted by start. Each `end` is
-    /// raised to the largest end of the ranges up to it.
+    /// the running maximum over that range and all earlier ones.
     private var unchanged: [[UInt8]: [(start: UInt64, end: UInt64)]] = [:]
 
     init(_ history: History, _ order: RevisionOrder) {
@@ -51,8 +51,8 @@ struct RevisionGaps {
         let indeterminateWrites = history.operations.indices.filter {
             history.operations[$0].isIndeterminateWrite
         }
-        // Each write with an unknown outcome explains at most one missing revision, so collect at most one
-        // more missing revision than there are such writes.
+        // Each write with an unknown outcome explains at most one missing revision. With n such writes, n + 1
+        // missing revisions are enough to prove a violation.
         let gaps = slots.free(
             above: history.startRevision.rawValue, through: last.revision,
             limit: indeterminateWrites.count + 1)

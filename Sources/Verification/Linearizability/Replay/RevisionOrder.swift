@@ -14,7 +14,7 @@ struct RevisionOrder {
     let writes: [Write]
     /// For each operation, the highest revision reported before it was invoked.
     let floors: [UInt64]
-    /// For each operation, the index of the operation that reported its revision in `floors`.
+    /// For each operation, the index of the earlier operation that reported the revision stored in `floors`.
     private let floorSources: [Int?]
     /// For each operation, the lowest revision of any write invoked after it returned.
     private let ceilings: [UInt64]
@@ -71,8 +71,9 @@ struct RevisionOrder {
         self.ceilings = ceilings
     }
 
-    /// Returns an operation's position in revision order. In the interval, a write of revision r is at 2r and
-    /// a read of r at 2r + 1.
+    /// Returns an operation's position in revision order, and the same as an interval. The interval uses
+    /// doubled revisions so that reads follow writes: a write of revision r is at 2r, and a read of r at 2r +
+    /// 1.
     func position(of index: Int) -> (ModelOperation.Position, Interval) {
         let operation = history.operations[index]
         if let revision = operation.writtenRevision?.rawValue {

@@ -2,12 +2,12 @@ import Primitives
 
 /// The revision-based checker; see `checkRevisions`.
 ///
-/// Revisions fix the order of all operations except three kinds: writes with unknown outcomes, which take a
-/// free revision or none; rejections, which need not report a revision; and reads that report none. So little
-/// search is needed. The checker walks the operations in revision order and inserts a write with an unknown
-/// outcome where nothing else explains an observation. It first checks each key separately, which finds
-/// violations sooner and explains them better, and then all keys together (`JointReplay`), which is
-/// conclusive.
+/// Reported revisions fix the order of most operations, so little search is needed. The exceptions are writes
+/// with unknown outcomes, and rejections and reads that report no revision. The checker walks the operations
+/// in revision order, and inserts a write with an unknown outcome where nothing else explains an observation.
+///
+/// It checks each key separately first, which finds violations sooner, and then all keys together
+/// (`JointReplay`), which is conclusive.
 struct RevisionReplay {
     private let history: History
     private let budget: Int
@@ -121,8 +121,8 @@ struct RevisionReplay {
         }
     }
 
-    /// Returns a revision that no recorded write could have created, provided that the history would be valid
-    /// if unrecorded clients had also written.
+    /// Returns a finding for a revision that no recorded write could have created, but only if unrecorded
+    /// writers would otherwise explain the history.
     private static func gap(_ history: History, budget: Int) -> Finding? {
         let gaps = RevisionGaps(history, RevisionOrder(history))
         guard let first = gaps.first else { return nil }

@@ -13,7 +13,8 @@ struct EventList {
 
     private var next: [Int32]
     private var previous: [Int32]
-    /// For each node, `operation << 1`, plus 1 for a return.
+    /// For each list node, the operation's index shifted left by one bit. The low bit is 1 for a return and 0
+    /// for a call.
     private let contents: [Int32]
     private let times: [Int64]
     private let calls: [Int32]
@@ -58,7 +59,7 @@ struct EventList {
         }
     }
 
-    /// Undoes the most recent outstanding `lift`.
+    /// Relinks an operation's call and return. Operations must be put back in the reverse order of `lift`.
     mutating func putBack(_ operation: Int) {
         for node in [returns[operation], calls[operation]] {
             next[Int(previous[Int(node)])] = node

@@ -1,11 +1,11 @@
 import Primitives
 
-/// Memoizes dead ends of the search. Each records the model's state, the completed ("required") operations
-/// applied, and the operations with unknown outcomes ("optional") applied. Reaching the same point with a
-/// superset of those optional operations is also a dead end.
+/// Remembers the dead ends of the search. Each consists of the model's state, the completed ("required")
+/// operations applied, and the operations with unknown outcomes ("optional") applied. The same point with
+/// more optional operations applied is also a dead end.
 ///
-/// Required operations are sorted by call time, so the applied ones form a prefix plus a few more. Only the
-/// bitset words after the prefix are stored.
+/// Required operations are sorted by call time, so the bitset of applied ones starts with a long run of ones.
+/// That run is not stored.
 struct Memo {
     /// A bitset stored from word `first` on. Earlier words are all ones and later words all zeros.
     struct Window {
@@ -28,11 +28,11 @@ struct Memo {
     private var entries: [Entry] = []
     /// A linear-probing hash table of 1-based indices into `entries`. Its length is a power of two.
     private var table = [UInt32](repeating: 0, count: 1024)
-    /// Storage for the bitsets of applied operations. The sets of optional operations of one entry form a
-    /// linked list: each set is preceded by the offset of the next.
+    /// Storage for the bitsets of applied operations. An entry may have several sets of operations with
+    /// unknown outcomes. They form a linked list, in which each set is preceded by the offset of the next.
     private var arena: [UInt64] = []
 
-    /// `usedCount` is the number of words in a set of optional operations.
+    /// `usedCount` is the number of 64-bit words in a bitset of operations with unknown outcomes.
     init(usedCount: Int) { self.usedCount = usedCount }
 
     /// The number of memoized states.
@@ -68,7 +68,7 @@ struct Memo {
         return true
     }
 
-    /// Returns false if a subset of `used` is already stored.
+    /// Adds the set `used` to the entry at `index`. Returns false if the entry already has a subset of it.
     private mutating func add(_ used: [UInt64], to index: Int) -> Bool {
         var slot = entries[index].used
         while slot >= 0 {

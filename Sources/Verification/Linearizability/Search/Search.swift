@@ -31,7 +31,7 @@ struct SearchProblem {
 enum SearchResult: Equatable {
     /// A valid linearization.
     case found([SearchChoice])
-    /// No linearization exists. `stuck` is the required operation that the search could not get past, and
+    /// No linearization exists. `stuck` is the completed operation that the search could not get past, and
     /// `reached` is the longest valid prefix.
     case impossible(stuck: Int, reached: [SearchChoice])
     /// The budget ran out.
@@ -57,7 +57,7 @@ struct Search<Model: SearchModel> {
 
     /// The next choice to try.
     private enum Cursor {
-        /// The first required operation that may come next.
+        /// Start with the first completed operation that can be linearized next.
         case start
         case required(node: Int32)
         case optional(class: Int)
@@ -164,7 +164,7 @@ struct Search<Model: SearchModel> {
         return advanceOptional(from: 0)
     }
 
-    /// Whether an operation is the only required one that may come next.
+    /// Whether an operation is the only completed one that can be linearized next.
     private func isAlone(_ node: Int32) -> Bool {
         if case .required = cursor { return false }
         return list.isReturn(list.node(after: node))
@@ -192,8 +192,8 @@ struct Search<Model: SearchModel> {
 
     // MARK: Steps
 
-    /// Applies a choice unless it leads to a known dead end. A choice without alternatives has no cursor and
-    /// is not looked up in the memo.
+    /// Applies a choice unless it leads to a known dead end. `cursor` is nil for a forced choice, which skips
+    /// the dead-end check.
     private mutating func enter(_ choice: SearchChoice, _ next: Model.State, cursor: Cursor?) -> Bool {
         let from = model.token(of: states[Int(state)])
         push(choice, code(of: next), cursor: cursor)

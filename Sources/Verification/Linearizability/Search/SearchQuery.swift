@@ -1,11 +1,12 @@
 // Builds search queries from histories.
 
-/// A model and a search problem, with the origin of each operation.
+/// A model and a search problem, with each operation's index in the original history.
 struct SearchQuery {
     let core: ModelCore
     let keyCount: Int
     private(set) var problem: SearchProblem
-    /// The history index of each required and each optional operation.
+    /// The index in the history of each completed operation (`required`) and of each one with an unknown
+    /// outcome (`optional`).
     let required: [Int]
     let optional: [Int]
 
@@ -16,8 +17,8 @@ struct SearchQuery {
         var interval: Interval
     }
 
-    /// Creates a query. For operations with unknown outcomes, only the start of the interval is used. `slots`
-    /// is nil in a multi-key query.
+    /// Creates a query. `optional` holds the operations with unknown outcomes, of which only the start times
+    /// are used. `slots` (the free revisions) is nil in a multi-key query.
     init(
         required: [Member], optional: [Member], keyCount: Int, rules: KeyRules, slots: RevisionSlots?,
         budget: Int
@@ -25,7 +26,8 @@ struct SearchQuery {
         let required = required.sorted { a, b in
             (a.interval.start, a.interval.end, a.source) < (b.interval.start, b.interval.end, b.source)
         }
-        // Identical actions with unknown outcomes differ only in their start time.
+        // Group identical operations with unknown outcomes into classes. Within a class they differ only in
+        // start time.
         var classes: [[KeyPart.Key]: Int] = [:]
         var members: [[Member]] = []
         for member in optional {
@@ -52,7 +54,8 @@ struct SearchQuery {
         problem = SearchProblem(
             required: required.map(\.interval), optional: sorted.map(\.interval.start), classes: bounds,
             budget: budget, stateLimit: 1_000_000 / keyCount)
-        // A small query needs no pruning, and pruning would hide which operation fails.
+        // Prune by value only in large single-key queries. Small ones are fast anyway, and pruning would hide
+        // which operation fails.
         if keyCount == 1, required.count > 16 || sorted.count > 64 {
             problem.tokens = ValueTokens(
                 required: core.required.map { $0.parts[0] }, optional: core.optional.map { $0.parts[0] })
@@ -71,7 +74,7 @@ struct SearchQuery {
 }
 
 extension KeyPart {
-    /// The identity by which operations with unknown outcomes are grouped.
+    /// Identifies identical operations, so that those with unknown outcomes can be grouped.
     struct Key: Hashable {
         var key: Int
         var action: Action

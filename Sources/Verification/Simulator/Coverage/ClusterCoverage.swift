@@ -43,7 +43,8 @@ extension CoverageMark {
     ]
 }
 
-/// Counts coverage marks for processes, clocks, leadership transfers and the cluster as a whole.
+/// Counts the rare states (coverage marks) that a run reaches in processes, clocks, leadership transfers and
+/// the cluster as a whole.
 final class ClusterCoverage: SimulationEventListener {
     let eventKinds: SimulationEventKinds = [
         .started, .died, .stalled, .client, .event, .receivedPeerMessage, .transit, .phase, .turnEnded,

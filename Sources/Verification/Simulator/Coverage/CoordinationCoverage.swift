@@ -52,7 +52,7 @@ final class CoordinationCoverage: SimulationEventListener {
     let eventKinds: SimulationEventKinds = [.firstCommitted, .elected, .checkpoints, .started]
     private let coverage: CoverageCounts
     private var lastElected = Term.zero
-    /// The term of each lease's last renewal.
+    /// The Raft term in which each lease was last renewed.
     private var renewed: [String: Term] = [:]
     private var expired: Set<String> = []
     private var waiting: [RequestID: Term] = [:]

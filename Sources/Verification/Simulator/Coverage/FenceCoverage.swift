@@ -35,14 +35,14 @@ final class FenceCoverage: SimulationEventListener {
     let eventKinds: SimulationEventKinds = [.firstCommitted, .returned, .checkpoints, .started]
     private let coverage: CoverageCounts
     private var held: Set<Fence> = []
-    /// The time at which each token was released, if known.
+    /// The time at which the lock behind each fencing token was released, if known.
     private var releasedAt: [Fence: Instant] = [:]
-    /// The requests whose wait has ended.
+    /// The requests that have stopped waiting (for a lock or barrier, for example) and have an outcome.
     private var settled: Set<RequestID> = []
-    /// The number of parties that have arrived at barriers.
+    /// The number of participants that have arrived at barriers.
     private var parties = 0
-    /// The log index of the last command that cancelled a request by its id. For each request that arrived
-    /// after it was cancelled, `lateArrivals` holds the log indexes of the cancellation and of the request.
+    /// `cancelledAt` is the log index of the last command that cancelled a request by its id. `lateArrivals`
+    /// lists the requests that reached the log after their own cancellation, with the log indexes of both.
     private var cancelledAt: LogIndex?
     private var lateArrivals: [(cancelled: LogIndex, index: LogIndex)] = []
     /// The applied indexes of the states that were restored from checkpoints.

@@ -61,7 +61,7 @@ final class LogCoverage: SimulationEventListener {
     private var recoveredLastIndex: [Int: LogIndex] = [:]
     /// For each leader, its term and the highest match index that each follower has reported.
     private var matches: [Int: (term: Term, by: [NodeID: LogIndex])] = [:]
-    /// For each follower, the sender's term and the last index of the latest append.
+    /// For each follower, the term and the last entry index of the latest append request that it received.
     private var appends: [Int: (term: Term, end: LogIndex)] = [:]
     private var heartbeat: Int?
     private var append: Int?
@@ -169,7 +169,7 @@ final class LogCoverage: SimulationEventListener {
             coverage.hit(.backOffSkips, if: skipped >= 3)
             coverage.hit(.backOffSkipsTerm, if: response.previous.term.rawValue > hint.term.rawValue + 1)
         case .heartbeatResponse(let round):
-            // The response to a stale leader's heartbeat has round 0 and a later term.
+            // A node answers a heartbeat from a deposed leader with round 0 and its own, later term.
             coverage.hit(.staleLeaderTold, if: round == 0 && node.now.leader != message.to)
         default: break
         }

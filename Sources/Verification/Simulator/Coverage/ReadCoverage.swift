@@ -38,7 +38,7 @@ final class ReadCoverage: SimulationEventListener {
         .effect,
     ]
     private let coverage: CoverageCounts
-    /// The term in which each pending read arrived, by node and token.
+    /// The Raft term in which each pending read arrived, by node and by the read's request token.
     private var open: [Int: [UInt64: Term]] = [:]
     private var paused: [Int: Set<UInt64>] = [:]
     private var startedAt: [Int: Instant] = [:]

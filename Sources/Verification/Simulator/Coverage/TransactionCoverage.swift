@@ -119,7 +119,8 @@ final class TransactionCoverage: SimulationEventListener {
         }
     }
 
-    /// Records the steps that ran. `written` holds the keys that earlier steps wrote.
+    /// Counts coverage marks for the transaction steps that ran. `written` holds the keys that earlier steps
+    /// wrote.
     private func recordSteps(
         _ transaction: Transaction, _ outcome: TransactionOutcome, _ written: inout [[UInt8]]
     ) {

@@ -42,13 +42,13 @@ extension CoverageMark {
     ]
 }
 
-/// Counts coverage marks for tasks, jobs, groups and logged messages.
+/// Counts coverage marks for tasks, jobs, consumer groups and messages sent through the Raft log.
 final class WorkCoverage: SimulationEventListener {
     let eventKinds: SimulationEventKinds = [.firstCommitted, .returned, .started]
     private let coverage: CoverageCounts
-    /// The term in which each claim was granted, by token.
+    /// The Raft term in which each task claim was granted, by the claim's token.
     private var claimTerms: [UInt64: Term] = [:]
-    /// The time at which each claim expired.
+    /// The time at which each task claim expired, by the claim's token.
     private var expiredAt: [UInt64: Instant] = [:]
     private var failed: Set<TaskID> = []
     /// The number of runs that each schedule has skipped.
@@ -148,7 +148,7 @@ final class WorkCoverage: SimulationEventListener {
         }
     }
 
-    /// Records the completion of a job's part.
+    /// Counts coverage marks for the outcome of completing one part of a job.
     private func record(at id: JobID, _ outcome: Outcome, _ ghost: CoordinationGhost) {
         switch outcome {
         case .rejected(.coordination(.job(.partDone))): coverage.hit(.partTooLate)
@@ -190,7 +190,7 @@ final class WorkCoverage: SimulationEventListener {
 }
 
 extension CoordinationGhost {
-    /// Returns whether a task made a transition with this cause.
+    /// Returns whether any task changed state for this cause.
     fileprivate func hasTransition(_ cause: TaskCause) -> Bool {
         notifications.contains {
             if case .transitioned(.task(_, _, _, _, _, cause)) = $0 { true } else { false }

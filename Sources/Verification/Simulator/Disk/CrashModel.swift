@@ -2,19 +2,20 @@ import Primitives
 
 /// Decides what happens to unsynced data in a power failure.
 ///
-/// The probability of keeping data is drawn once per crash, so that "all but one sector" and "one sector of
-/// many" are as likely as "about half".
+/// Each crash first draws its own probability of keeping a sector. With a fixed probability, extreme outcomes
+/// such as "all but one sector survive" or "only one survives" would almost never occur.
 struct CrashModel {
     enum SectorOutcome { case kept, lost, garbled }
 
     private(set) var losses = DiskLosses()
     private var random: SeededRandom
-    /// This weight and the two below are probabilities, in sixteenths.
+    /// The probability that an unsynced sector survives, in sixteenths. `garbleWeight` and `nameKeepWeight`
+    /// use the same unit.
     private let sectorKeepWeight: UInt64
     private let garbleWeight: UInt64
     private let nameKeepWeight: UInt64
-    /// Whether directory changes survive as in a journaling file system: all up to some change, and none
-    /// after it.
+    /// Whether unsynced directory changes survive in order, as in a journaling file system: a prefix of them
+    /// is kept and the rest is lost.
     private let isOrdered: Bool
 
     /// Draws the probabilities for one crash.
@@ -54,7 +55,8 @@ struct CrashModel {
         return .lost
     }
 
-    /// Returns the size after the crash of a file whose size was not synced.
+    /// Returns a file's size after the crash, given its last synced size, its cached size and its smallest
+    /// size since the sync.
     mutating func size(durable: Int, cached: Int, lowest: Int) -> Int {
         if draw(sectorKeepWeight) { return cached }
         losses.sizesLost += 1

@@ -38,8 +38,9 @@ extension DiskCore {
 
     // MARK: - Choosing faults
 
-    /// Returns the fault of `group`, if any, that hits an operation on a file of this kind (nil for a
-    /// directory). Pass only faults that are possible for the operation.
+    /// Decides whether one of the faults in `group` hits the current operation, and returns that fault.
+    /// `kind` is the kind of file, or nil for a directory. `group` must list only faults that are possible
+    /// for the operation.
     mutating func fault(among group: [DiskFault], kind: FileKinds?) -> DiskFault? {
         let kind = kind ?? []
         if !oneShots.isEmpty, let fault = oneShot(among: group, kind: kind) { return fault }
@@ -54,7 +55,8 @@ extension DiskCore {
         return nil
     }
 
-    /// Returns whether this fault can occur at all. This cheap check runs before the more expensive ones.
+    /// Returns false if this fault can't occur at all: its rate is zero and no one-time fault is pending.
+    /// Callers use this to skip more expensive checks.
     private func mayHappen(_ fault: DiskFault) -> Bool { faults[fault] > 0 || !oneShots.isEmpty }
 
     private mutating func oneShot(among group: [DiskFault], kind: FileKinds) -> DiskFault? {
@@ -143,8 +145,8 @@ extension DiskCore {
         record(fault, path, target * sector..<(target + count) * sector, isCounted: false)
     }
 
-    /// Applies a fault, if one occurs, to a sync, and throws if the fault is reported. Returns true if the
-    /// sync appears to succeed but makes nothing durable.
+    /// Decides whether a fault hits this sync, and applies it. Throws if the sync fails with an error.
+    /// Returns true if the sync appears to succeed but makes nothing durable.
     mutating func applySyncFault(_ number: Int) throws(DiskError) -> Bool {
         var group: [DiskFault] = [.syncErrorKept, .syncErrorReverted, .syncNoSpace]
         if !state.files[number].saved.isEmpty { group.append(.syncErrorLater) }
@@ -210,7 +212,7 @@ extension DiskCore {
         return true
     }
 
-    /// Returns a durable byte, chosen uniformly at random.
+    /// Picks a byte uniformly at random from the durable contents of the files of these kinds.
     private func durableByte(
         _ kinds: FileKinds, using random: inout SeededRandom
     ) -> (number: Int, offset: Int)? {

@@ -72,8 +72,9 @@ extension DiskCore {
         return Int(target)
     }
 
-    /// Decides whether a directory operation fails. Half of the failures are thrown here, before the
-    /// operation takes effect. The others are returned, for the caller to throw after it has taken effect.
+    /// Decides whether a directory operation fails. In half of the failures the error is thrown here, so the
+    /// operation has no effect. Otherwise the error is returned, and the caller performs the operation and
+    /// then throws it.
     private mutating func pendingError(
         _ operation: DiskError.Operation, _ path: String, crashes: Bool
     ) throws(DiskError) -> DiskError? {

@@ -1,5 +1,5 @@
-// The simulated disk as a value type. ``SimulatedDisk`` only wraps it in a class, so that a call costs one
-// exclusivity check instead of one per property.
+// The simulated disk as a value type. ``SimulatedDisk`` only wraps it in a class, so that each call costs one
+// of Swift's run-time exclusive access checks instead of one per property.
 
 import Primitives
 import WAL
@@ -16,8 +16,8 @@ struct DiskCore {
     var isDead = false
 
     var state = DiskState()
-    /// The file of each handle, starting at `firstHandle`; -1 for a closed handle. Handle numbers are never
-    /// reused.
+    /// The file number of each handle, indexed by handle number minus `firstHandle`; -1 for a closed handle.
+    /// Handle numbers are never reused.
     var handles: [Int32] = []
     var firstHandle: Int32 = 3
     var openFiles = 0
@@ -29,8 +29,8 @@ struct DiskCore {
     /// Whether data at rest can be damaged.
     var isDecaying = false
     var faultRecords: [DiskFaultRecord] = []
-    /// The position at which the last write to a log segment began. `synced` is the same position for the
-    /// last segment write that has been synced.
+    /// `written` is the file and offset at which the last write to a log segment began. `synced` is the same
+    /// for the last such write that has been synced.
     var written: (file: Int, offset: Int)?
     var synced: (file: Int, offset: Int)?
     /// The random generator that decides how far an operation gets before a crash interrupts it, and the

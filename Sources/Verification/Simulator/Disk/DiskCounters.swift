@@ -4,7 +4,7 @@ public struct DiskCounters: Sendable, Equatable {
     public internal(set) var reads = 0
     /// Calls that write bytes.
     public internal(set) var writes = 0
-    /// Calls that sync a file, including `settle`.
+    /// Calls that sync a file, including `syncAndDropCache`.
     public internal(set) var syncs = 0
     /// Calls that sync a directory.
     public internal(set) var directorySyncs = 0

@@ -16,10 +16,10 @@ public enum DiskFault: Int, CaseIterable, Sendable {
     case misdirectedWrite
     /// Writing, allocating, creating or renaming throws ENOSPC although there is free space, as with a quota.
     case noSpace
-    /// Syncing throws EIO; the cache marks the new contents clean and keeps them until they are evicted
-    /// (ext4).
+    /// Syncing throws EIO and the data does not reach the disk. The page cache still serves the new contents,
+    /// marked clean, until they are evicted (as on ext4).
     case syncErrorKept
-    /// Syncing throws EIO; the old contents are restored immediately (Btrfs).
+    /// Syncing throws EIO, and the page cache immediately reverts to the old contents (as on Btrfs).
     case syncErrorReverted
     /// Syncing succeeds, but nothing is durable; the next sync of the file throws EIO (ext4 with
     /// `data=journal`).
@@ -64,13 +64,13 @@ public struct FileKinds: OptionSet, Sendable {
 
     /// Segments of the log, `*.log`.
     public static let segments = FileKinds(rawValue: 1)
-    /// Spare segments, `*.spare`.
+    /// Preallocated files for future log segments, `*.spare`.
     public static let spares = FileKinds(rawValue: 2)
     /// Checkpoints, `*.checkpoint`.
     public static let checkpoints = FileKinds(rawValue: 4)
     /// Temporary files, `*.tmp`.
     public static let temporaries = FileKinds(rawValue: 8)
-    /// The file `identity`, which records the owner of the data directory.
+    /// The file `identity`, which records the node that the data directory belongs to.
     public static let identity = FileKinds(rawValue: 16)
     /// All other files.
     public static let others = FileKinds(rawValue: 32)
@@ -90,7 +90,7 @@ public struct FileKinds: OptionSet, Sendable {
     }
 }
 
-/// The rate of each fault, relative to the operations that it can affect.
+/// The rate of each disk fault, per million operations that the fault can affect.
 public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, CustomStringConvertible {
     /// The kinds of files that faults affect. Directory syncs are always affected.
     public var kinds = FileKinds.all
@@ -122,8 +122,8 @@ public struct DiskFaults: Sendable, Equatable, ExpressibleByDictionaryLiteral, C
     }
 }
 
-/// A record of a fault that occurred. It is used for the trace, and lets the engine know what the disk may
-/// have lost.
+/// A record of a disk fault that occurred. The simulator shows it in the trace, and uses it to determine
+/// which data the disk may have lost.
 public struct DiskFaultRecord: Sendable, Equatable, CustomStringConvertible {
     /// The fault that occurred.
     public let fault: DiskFault

@@ -178,8 +178,8 @@ struct DiskState: Sendable {
     /// Simulates a power failure. Afterwards the cache matches the disk.
     mutating func loseUnsynced(_ model: inout CrashModel) {
         opens = []
-        // Modify only what must change. This state may be a copy of another disk, and unmodified data stays
-        // shared with that disk.
+        // Touch only the files and directories that have unsynced changes. The others then keep sharing their
+        // copy-on-write storage with the disk that this state was copied from.
         if unlinked > 0 || directories.contains(where: { !$0.pending.isEmpty }) { loseNames(&model) }
         for number in files.indices where files[number].hasUnsyncedChanges || files[number].hasLateError {
             change(number) { $0.crash(&model) }
@@ -193,7 +193,8 @@ struct DiskState: Sendable {
         var isNamed = [Bool](repeating: false, count: files.count)
         var isReached = [Bool](repeating: false, count: directories.count)
         isReached[0] = true
-        // A directory always has a higher index than its parent.
+        // One pass in index order finds all reachable directories, because a directory always has a higher
+        // index than its parent.
         for number in directories.indices where isReached[number] {
             for row in directories[number].names.entries {
                 if row.target < 0 {
@@ -225,8 +226,8 @@ struct DiskState: Sendable {
 
     // MARK: - Inspection
 
-    /// Returns all files and directories, sorted by path; with `durable`, those that would remain if all
-    /// unsynced changes were lost. A directory has a trailing slash and no file.
+    /// Returns all files and directories, sorted by path. If `durable` is set, returns only those that would
+    /// remain if all unsynced changes were lost. For a directory, the path ends in a slash and `file` is nil.
     func paths(durable: Bool) -> [(path: String, file: Int?)] {
         var result: [(path: String, file: Int?)] = []
         var isReached = [Bool](repeating: false, count: directories.count)

@@ -48,7 +48,8 @@ struct NameTable: Sendable {
 
 /// A change to a directory.
 enum NameChange: Sendable {
-    /// Makes this the target's only name, and unlinks the previous target of the name.
+    /// Creates or renames an entry: the target gets this name and loses any other. A file that already had
+    /// the name is unlinked.
     case put(String, NameTarget)
     /// Unlinks the target.
     case drop(NameTarget)
@@ -59,7 +60,7 @@ enum NameChange: Sendable {
         }
     }
 
-    /// The new name, for `put`.
+    /// The name that a `put` assigns; nil for a `drop`.
     var name: String? {
         switch self {
         case .put(let name, _): name
@@ -98,8 +99,9 @@ struct SimulatedDirectory: Sendable {
         pending.removeAll(keepingCapacity: true)
     }
 
-    /// Makes the selected directory changes durable. The other changes stay pending, unless a later durable
-    /// change supersedes them: applying a superseded change afterwards would undo the later one.
+    /// Makes the pending directory changes selected by `isFlushed` durable. The others stay pending, except
+    /// those that a later, now durable change overrides. Those are discarded, because flushing them
+    /// afterwards would undo the later change.
     mutating func flushSome(_ isFlushed: [Bool]) {
         var rest: [NameChange] = []
         for (change, isFlushed) in zip(pending, isFlushed) {

@@ -103,8 +103,8 @@ public final class SimulatedDisk {
     /// Ends the process, whether or not it has already crashed, and releases its handles and locks. Using one
     /// of its handles afterwards throws ``crashed``.
     ///
-    /// With `power`, the power fails too, and the generator decides whether each unsynced change is kept,
-    /// lost or (for sectors) garbled. Otherwise the cache is preserved.
+    /// If `power` is true, the power fails too, and `random` decides whether each unsynced change is kept,
+    /// lost or (for sectors) garbled. Otherwise the page cache is preserved.
     public func crash(using random: inout SeededRandom, power: Bool) {
         core.endProcess()
         guard power else { return core.state.endProcess() }
@@ -118,7 +118,8 @@ public final class SimulatedDisk {
     /// latency or limits, and this disk is unaffected. The cost does not depend on the file sizes.
     public func fork() -> SimulatedDisk { SimulatedDisk(image: snapshot(), seed: 0) }
 
-    /// Like ``fork()``, but the generator decides whether unsynced data is kept, lost or garbled.
+    /// Returns a copy of the disk after a power failure in which `random` decides whether each piece of
+    /// unsynced data is kept, lost or garbled. This disk is unaffected.
     public func fork(using random: inout SeededRandom) -> SimulatedDisk {
         var model = CrashModel(using: &random, garbling: core.garblesSectors)
         let other = SimulatedDisk(seed: random.next())
@@ -247,7 +248,8 @@ extension SimulatedDisk: Disk {
     }
     /// Makes a file's contents and size durable.
     public func sync(_ file: DiskFile) throws(DiskError) { try core.sync(file) }
-    /// Syncs a file, and reloads from disk the cached sectors that are wrongly marked clean.
+    /// Syncs a file and drops its cached data. Sectors that a failed sync or lost write left only in the
+    /// cache revert to their on-disk contents.
     public func syncAndDropCache(_ file: DiskFile) throws(DiskError) { try core.settle(file) }
     /// Makes a directory's changes durable.
     public func syncDirectory(_ path: String) throws(DiskError) { try core.syncDirectory(path) }

@@ -1,6 +1,5 @@
-// A file of a simulated disk stores its cached contents, plus the on-disk contents of the sectors that differ
-// from the cache. A sync only has to discard those saved sectors, and a crash touches only the sectors that
-// were written.
+// A simulated file stores its contents as seen through the page cache, plus the on-disk contents of only
+// those sectors that differ. Syncs and crashes are then cheap, because they touch only the differing sectors.
 
 import Primitives
 
@@ -10,7 +9,8 @@ struct SimulatedFile: Sendable {
     /// The unit of space allocation.
     static let blockBytes = 4096
 
-    /// The on-disk contents of a sector: `count` bytes from `start` in a separate array, followed by zeros.
+    /// The on-disk contents of a sector that differs from the cache: `count` bytes at offset `start` in the
+    /// file's `savedBytes` (or `olderBytes`), followed by zeros.
     struct SavedSector: Sendable {
         var sector: Int32
         var start: Int32
@@ -24,7 +24,8 @@ struct SimulatedFile: Sendable {
         static let differs = SectorFlags(rawValue: 1)
         /// The sector was written since the last sync.
         static let written = SectorFlags(rawValue: 2)
-        /// The cache treats the sector as clean, so no sync will write it. Only set together with `differs`.
+        /// The sector differs from the disk but the cache wrongly treats it as clean, so no sync will write
+        /// it. Always set together with `differs`.
         static let detached = SectorFlags(rawValue: 4)
     }
 
@@ -36,24 +37,24 @@ struct SimulatedFile: Sendable {
     private var lowestSize = 0
     /// The flags of each sector that exists in the cache or on disk.
     private var flags: [SectorFlags] = []
-    /// One entry for each sector that differs.
+    /// The on-disk contents of each sector whose cached contents differ from the disk.
     private(set) var saved: [SavedSector] = []
     private var savedBytes: [UInt8] = []
-    /// The sectors that the last sync overwrote.
+    /// The previous contents of the sectors that the last sync overwrote, kept to simulate stale reads.
     private var older: [SavedSector] = []
     private var olderBytes: [UInt8] = []
-    /// Whether any sector is detached.
+    /// Whether any sector is detached: it differs from the disk, but the cache wrongly treats it as clean.
     private(set) var hasDetached = false
     private var unreadable: [Int32] = []
 
     // File system metadata.
 
-    /// One of the file's paths, or its last path if it is unlinked.
+    /// The file's path, or its last path if it has been unlinked.
     var path = ""
     var kind = FileKinds.others
     /// Whether the file has a directory entry in the cache.
     var isLinked = false
-    /// Whether the next sync throws.
+    /// Whether the next sync throws the delayed error of an earlier sync that appeared to succeed.
     var hasLateError = false
     /// Whether this slot in the file table is free.
     var isFree = false
@@ -122,7 +123,8 @@ struct SimulatedFile: Sendable {
         if !unreadable.isEmpty { unreadable.removeAll { (first...last).contains(Int($0)) } }
     }
 
-    /// Saves the on-disk contents of these sectors, unless already saved, and sets their flags.
+    /// Before these sectors are modified in the cache, saves their on-disk contents (unless already saved),
+    /// and adds `mark` to their flags.
     private mutating func save(_ first: Int, through last: Int, marking mark: SectorFlags) {
         var sector = first
         while sector <= last {
@@ -151,7 +153,8 @@ struct SimulatedFile: Sendable {
 
     // MARK: - Syncing
 
-    /// Makes everything durable except detached sectors.
+    /// Makes the cached contents durable, except for the sectors that the cache wrongly treats as clean
+    /// (detached).
     mutating func flush() {
         if hasDetached {
             keepSaved { _, mark in mark.contains(.detached) }
@@ -165,8 +168,8 @@ struct SimulatedFile: Sendable {
         lowestSize = bytes.count
     }
 
-    /// Makes a random subset of the written sectors durable, and possibly the size. With `fails`, at least
-    /// one sector is not flushed, and the cache wrongly marks the unflushed sectors as clean.
+    /// Makes a random subset of the unsynced sectors durable, and possibly the file size. If `fails` is set,
+    /// at least one sector is not flushed, and the cache wrongly marks the unflushed sectors as clean.
     mutating func flushSome(using random: inout SeededRandom, fails: Bool) {
         let written = saved.count { flags[Int($0.sector)] == [.differs, .written] }
         guard written > 0 || durableSize != bytes.count else { return }
@@ -199,7 +202,8 @@ struct SimulatedFile: Sendable {
         }
     }
 
-    /// Discards the saved contents of the sectors for which `isKept` is false, which makes them durable.
+    /// Makes sectors durable by discarding their saved on-disk contents, so that the cached contents count as
+    /// on disk. Sectors for which `isKept` returns true stay unsynced.
     private mutating func keepSaved(_ isKept: (SavedSector, SectorFlags) -> Bool) {
         var kept: [SavedSector] = []
         hasDetached = false
@@ -213,8 +217,8 @@ struct SimulatedFile: Sendable {
             }
         }
         saved = kept
-        // Detached sectors survive a sync, so `savedBytes` may never become empty. Compact it before it grows
-        // too large.
+        // `savedBytes` still holds the bytes of discarded sectors, and may never be emptied if some sectors
+        // never get synced. Compact it before it grows too large.
         if savedBytes.count > 2 * Self.sectorBytes * (kept.count + 32) || kept.isEmpty { compactSaved() }
     }
 
@@ -233,7 +237,7 @@ struct SimulatedFile: Sendable {
         savedBytes.removeAll(keepingCapacity: true)
     }
 
-    /// Reloads the detached sectors from disk.
+    /// Reverts the sectors that the cache wrongly treats as clean (detached) to their on-disk contents.
     mutating func dropClean() {
         guard hasDetached else { return }
         for entry in saved where flags[Int(entry.sector)].contains(.detached) { revert(entry) }
@@ -375,16 +379,16 @@ struct SimulatedFile: Sendable {
         range.lowerBound / Self.sectorBytes..<Self.sectors(range.upperBound)
     }
 
-    /// Returns whether older contents are known for a sector in the range: those from before the last sync,
-    /// or those on disk if it was written since.
+    /// Returns whether a stale read of this range is possible, that is, whether the previous contents of any
+    /// of its sectors are still recorded.
     func hasStaleData(_ range: Range<Int>) -> Bool {
         let sectors = sectors(of: range)
         return saved.contains { sectors.contains(Int($0.sector)) }
             || older.contains { isVisible($0) && sectors.contains(Int($0.sector)) }
     }
 
-    /// Overlays the stale contents of the sectors in `range` (see `hasStaleData`) on `buffer`, which holds
-    /// the bytes of that range.
+    /// Simulates a stale read. `buffer` holds the current bytes of `range`, and each sector whose previous
+    /// contents are recorded is replaced by those.
     func readStale(_ range: Range<Int>, in buffer: inout [UInt8]) {
         for entry in older where isVisible(entry) { overlay(entry, of: olderBytes, on: range, in: &buffer) }
         for entry in saved { overlay(entry, of: savedBytes, on: range, in: &buffer) }

@@ -28,11 +28,11 @@ enum ScheduledEvent: Sendable {
     case request(post: Int32, generation: Int32, copy: Int32)
     /// The response to a peer request arrives.
     case response(post: Int32, generation: Int32)
-    /// The sender detects that its connection broke.
+    /// The sender of a peer request detects that its connection broke.
     case broken(post: Int32, generation: Int32)
-    /// The receiver detects that the connection closed.
+    /// The receiver of a peer request detects that the connection closed.
     case connectionClosed(post: Int32, generation: Int32, copy: Int32)
-    /// The oldest requests on a link may have timed out.
+    /// Checks whether the oldest requests on a link have timed out.
     case sweep(link: Int32)
     /// A node detects that a peer's connections have closed.
     case disconnected(node: Int32, incarnation: Int32, peer: Int32)
@@ -40,10 +40,12 @@ enum ScheduledEvent: Sendable {
     case chunkRequest(fetch: Int32, generation: Int32)
     /// A snapshot chunk arrives.
     case chunk(fetch: Int32, generation: Int32)
-    /// A fetch has failed or timed out; `attempt` identifies stale failures.
+    /// A snapshot fetch has failed or timed out. The event is ignored if `attempt` is not the fetch's current
+    /// attempt.
     case fetchFailed(fetch: Int32, generation: Int32, attempt: Int32)
 
-    /// A peer receives the request in which a newly started node asks what the peer knows of its state.
+    /// A peer state request arrives at a peer. A newly started node sends this request to learn whether its
+    /// own disk has lost data.
     case peerStateRequest(Int32)
     /// The reply to a peer state request arrives, or the request fails.
     case peerStateReply(peerStateRequest: Int32)
@@ -63,7 +65,7 @@ enum ScheduledEvent: Sendable {
     case faultEnds(Int32)
     /// A flapping partition toggles.
     case flap(Int32)
-    /// The safety phase, in which faults are injected, is over.
+    /// The fault injection (safety) phase ends, and the liveness phase begins.
     case heal
     /// The operator requests a membership change.
     case membershipChange(Int32)

@@ -3,7 +3,8 @@ public import Primitives
 /// Shrinks the plan (faults, clients and limits) of a failing run to a smaller plan that violates the same
 /// invariant. The search is greedy and has a bounded number of attempts.
 public struct Minimizer {
-    /// The smallest reduction found.
+    /// The best reduction found so far: the parts that can be removed from the plan while the run still
+    /// fails.
     public private(set) var best: Reduction
     /// The number of runs tried.
     public private(set) var attemptCount = 0
@@ -11,7 +12,8 @@ public struct Minimizer {
     private let plan: Plan
     private let limit: Int
     private let invariant: String
-    /// Runs a reduced plan. Returns the violated invariant and the time, or nil.
+    /// Runs the plan with the given parts removed. Returns the violated invariant and the time of the
+    /// violation, or nil if the run passes.
     private let attempt: (Reduction) -> (invariant: String, at: Instant)?
 
     /// Creates a minimizer for a plan that violates `invariant`.
@@ -30,7 +32,8 @@ public struct Minimizer {
         best = plan.reduction
     }
 
-    /// Reduces the plan until no reduction helps or the limit is reached.
+    /// Shrinks the plan until nothing more can be removed without losing the failure, or the limit on
+    /// attempts is reached.
     public mutating func run(failedAt: Instant) {
         shorten(to: failedAt)
         var before: Reduction?

@@ -3,14 +3,14 @@ import Primitives
 /// The clocks of one machine. The monotonic clock has its own origin and rate, and the wall clock can be
 /// stepped.
 struct NodeClock: Sendable {
-    /// The true time and the local time when the current rate took effect.
+    /// The simulation's true time, and this clock's reading, at the moment when the drift rate was last set.
     private var base: (true: Int64, own: Int64)
-    /// How fast the clock runs, in parts per million.
+    /// How much faster than true time the clock runs, in parts per million; negative if it runs slow.
     private(set) var driftPPM: Int
     /// The wall-clock time since 1970 minus the monotonic time, in milliseconds.
     private(set) var wallOffset: Int64
 
-    /// 2026-11-01T00:00:00Z.
+    /// The wall-clock time at which runs begin: 2026-11-01T00:00:00Z, in milliseconds since 1970.
     private static let epoch: Int64 = 1_793_491_200_000
 
     init(origin: Int64, driftPPM: Int, wallOffset: Int) {
@@ -36,7 +36,8 @@ struct NodeClock: Sendable {
         guard instant != .never else { return nil }
         let elapsed = instant.nanoseconds - base.own
         guard driftPPM != 0, elapsed > 0 else { return base.true + elapsed }
-        // Both divisions round, so start the search slightly before the estimate.
+        // The conversions between true and local time round, so the estimate may be slightly off. Search for
+        // the exact time from just before it.
         let estimate = Int64(Int128(elapsed) * 1_000_000 / Int128(1_000_000 + driftPPM))
         var time = base.true + max(0, estimate - 2)
         while localTime(time) < instant.nanoseconds { time += 1 }

@@ -26,10 +26,10 @@ extension SeededRandom {
             nanoseconds: from.nanoseconds + Int64(below(Int(to.nanoseconds - from.nanoseconds) + 1)))
     }
 
-    /// Returns a log-uniformly distributed number in the range: as likely between 1 and 10 as between 10 and
-    /// 100. The lower bound must be positive.
+    /// Returns a log-uniformly distributed number in the range, so that each order of magnitude is equally
+    /// likely. The lower bound must be positive.
     mutating func logUniform(_ range: ClosedRange<Int>) -> Int {
-        // Base-2 logarithms in sixteenths, with linear interpolation.
+        // Returns approximately 16 * log2(number), interpolating linearly between powers of two.
         func logarithm(_ number: Int) -> Int {
             let exponent = 63 - number.leadingZeroBitCount
             let fraction = exponent >= 4 ? number >> (exponent - 4) : number << (4 - exponent)
@@ -53,11 +53,12 @@ extension SeededRandom {
     /// Returns an approximately exponentially distributed duration with this mean, at most 64 times the mean.
     mutating func exponential(_ mean: Instant.TimeAmount) -> Instant.TimeAmount {
         let bits = next()
-        // -ln(u) = ln 2 * -log2(u); the logarithm's fractional part is approximated linearly.
+        // For a uniform u, -ln(u) is exponentially distributed. Compute it as ln 2 * -log2(u) in 16-bit fixed
+        // point, approximating the fractional part of the logarithm linearly.
         let zeros = min(bits.leadingZeroBitCount, 48)
         let fraction = (bits << UInt64(zeros + 1)) >> 48
         let logarithm = Int64(zeros + 1) << 16 - Int64(fraction)
-        // ln 2 * 65536 = 45426
+        // 45,426 is ln 2 in 16-bit fixed point (ln 2 * 65,536).
         let halved = (mean.nanoseconds * logarithm) >> 16
         return Instant.TimeAmount(nanoseconds: (halved * 45_426) >> 16)
     }

@@ -50,7 +50,8 @@ public final class SimulatedNode {
 
     let machine: MachinePlan
     var clock: NodeClock
-    /// This machine's random stream, for start times, crash effects and interruptions of its log thread.
+    /// This machine's random generator. It decides start times, the effects of crashes, and how far the log
+    /// thread gets before a crash.
     var random: SeededRandom
     /// The term, vote and log position last acknowledged as durable. Used to detect silent data loss.
     var acknowledged = AcknowledgedState()
@@ -64,13 +65,14 @@ public final class SimulatedNode {
     var staleImage: DiskImage?
     /// Whether the disk was replaced by an empty one since the last start.
     var isDiskReplaced = false
-    /// Whether the node joins the cluster while it is running.
+    /// Whether the node is not an initial member, but joins the running cluster later.
     let joinsLater: Bool
-    /// The backup download before the node's first start. `backup` holds its result.
+    /// `fetching` is the backup download that a joining node needs before its first start, and `backup` is
+    /// the downloaded result.
     var fetching: BackupFetch?
     var backup: FetchedBackup?
-    /// The node's peers after it has seen `followedChanges` membership changes. `departed` holds the former
-    /// peers that have not yet been notified of their removal.
+    /// `peers` lists the node's current peers, as of the first `followedChanges` membership changes.
+    /// `departed` holds the former peers that this node has not yet notified of their removal.
     var peers: [NodeID] = []
     var followedChanges: UInt64 = 0
     var departed: [NodeID] = []
@@ -80,25 +82,27 @@ public final class SimulatedNode {
     var hasLostData = false
     /// The state that the current process recovered from disk.
     var recovered = AcknowledgedState()
-    /// The acknowledged state that was not recovered; nil if nothing was lost or the node has caught up
-    /// again.
+    /// The Raft state that was acknowledged as durable but was missing from the disk after a restart. Nil if
+    /// nothing was lost or the node has caught up again.
     var lostState: AcknowledgedState?
     /// Whether the node detected the data loss by itself.
     var hasDetectedLoss = false
     /// The peer whose reply showed the node that it has lost data.
     var lossReporter: NodeID?
-    /// Whether the node may be unable to vote for an extended time.
+    /// Whether the node may be unable to vote for an extended time, so that the liveness phase must not rely
+    /// on it for a quorum.
     var lacksVote = false
     /// Whether the process ended in a power failure, so that the machine does not respond either.
     var isPoweredOff = false
     /// The largest state that fits in memory, in bytes; nil for no limit.
     var memory: Int?
-    /// The time at which the node is next informed of its free memory.
+    /// The next time at which the simulator reports the machine's free memory to the node.
     var nextMemoryCheck = Int64.max
 
     // MARK: The process
 
-    /// The check that decides whether the node may vote.
+    /// The startup check in which the node determines, with its peers, whether its disk has lost data and so
+    /// whether it may vote.
     var voteEligibility: VoteEligibility?
     /// Whether the node is still checking with its peers that it may vote.
     var isCheckingEligibility = false
@@ -115,12 +119,12 @@ public final class SimulatedNode {
     var diskStallsUntil: Int64 = 0
     /// The events that came due while the process was paused.
     var deferred: [ScheduledEvent] = []
-    /// The operations that clients are waiting for.
+    /// The numbers of the client operations that this node has received and not yet responded to.
     var pendingOperations: [Int32] = []
     /// Counts client requests, to generate request ids.
     var requestCounter: UInt64 = 0
-    /// The requests that are waiting in the replicated state, each with the client operations that wait for
-    /// its outcome.
+    /// The requests that are waiting in the state machine (for a lock, for example), each with the client
+    /// operations that wait for its outcome.
     var parked: [RequestID: [UInt64]] = [:]
     /// The slowdown factors of the active slow-disk faults.
     var diskSlowdowns: [Int] = []
@@ -130,7 +134,7 @@ public final class SimulatedNode {
     var startFailures = 0
     /// Whether the node is permanently down.
     var isLost = false
-    /// Whether the node is excluded from the liveness phase.
+    /// Whether the node stays isolated after the faults end, and so need not make progress.
     var isExcluded = false
     /// How the process ends if it crashes during a disk operation. `restartAfterDiskCrash` is the delay
     /// before its restart.
@@ -165,7 +169,8 @@ enum InboxItem {
     case serve(PeerRequestID, LogPosition, offset: UInt64, count: UInt64)
     /// A waiting client has disconnected.
     case clientDisconnected(operation: Int32)
-    /// A peer's reply to the state request of a node that has just started; nil if the request failed.
+    /// A peer's reply to this node's startup query about its own last known Raft state; nil if the query
+    /// failed.
     case peerStateReply(PeerStateReply?, question: UInt64, from: NodeID)
     /// A joining node requests a backup.
     case backup
@@ -186,7 +191,8 @@ final class LogThread {
     var running: [LogCommand] = []
     /// The reports not yet delivered.
     var reports: [LogReport] = []
-    /// Whether the thread has written the current batch of commands and has also run the follow-up work.
+    /// Whether the thread has finished writing the current batch of commands and has moved on to the log
+    /// manager's follow-up work (`finish`).
     var isFinishing = false
     /// The time at which the current batch of commands was dequeued.
     var began: Int64 = 0
@@ -214,7 +220,7 @@ final class CheckpointThread {
     init(_ manager: consuming CheckpointManager<SimulatedDisk>) { self.manager = manager }
 }
 
-/// Keeps a data directory locked.
+/// Holds a data directory open, which keeps its lock file locked.
 final class DirectoryHolder {
     let directory: DataDirectory<SimulatedDisk>
     init(_ directory: consuming DataDirectory<SimulatedDisk>) { self.directory = directory }

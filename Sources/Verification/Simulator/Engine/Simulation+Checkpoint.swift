@@ -1,5 +1,5 @@
-// The simulated checkpoint thread. It executes commands in small batches. Each batch takes some simulated
-// time, and runs at either the start or the end of that time.
+// The simulated checkpoint thread. It executes commands in small batches. A batch takes some simulated time,
+// and its disk operations all happen at either the start or the end of that time.
 
 import NodeCore
 import Primitives

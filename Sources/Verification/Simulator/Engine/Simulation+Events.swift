@@ -85,8 +85,8 @@ extension Simulation {
         }
     }
 
-    /// Returns whether the event's process still exists and is running. If it is paused, the event is
-    /// deferred until it resumes.
+    /// Returns whether the process that a scheduled event targets still exists and is running. If the process
+    /// is paused, the event is deferred until the process resumes.
     private func isRunning(
         _ index: Int32, _ incarnation: Int32, _ event: ScheduledEvent, orStarting: Bool = false
     ) -> Bool {

@@ -1,8 +1,8 @@
-// The log thread dequeues all pending commands as a batch, and reports when the disk has completed them.
+// The simulated log thread. It dequeues all pending commands as a batch, and reports when the disk has
+// completed them.
 //
-// A batch is executed as a whole, either immediately, so that it is on disk long before the reports arrive,
-// or at the end of its simulated duration. If the process crashes in between, the batch is partially executed
-// first.
+// A batch takes some simulated time, and its disk operations all happen at either the start or the end of
+// that time. If the process crashes before a batch has been executed, a part of the batch is executed first.
 
 import Consensus
 import NodeCore
@@ -90,7 +90,8 @@ extension Simulation {
             log.unacknowledged.removeAll()
             return
         }
-        // The disk is full, so these log writes are completed later.
+        // The disk is full. Remember these log writes, because they are acknowledged later, once there is
+        // space.
         for case .persist(let persist) in log.running { log.unacknowledged.append(persist) }
     }
 

@@ -29,8 +29,8 @@ extension Simulation {
         let localTime = node.clock.now(time)
         do throws(RestoreError) {
             guard try hasState(node) else { return }
-            // At the first start the cluster is known to be new. At later starts the node checks with its
-            // peers.
+            // On a restart in a multi-node cluster, an empty disk may mean lost data, so the node must check
+            // with its peers. Only on the first start is the cluster known to be new.
             if node.hasStartedBefore, nodes.count > 1 { node.settings.newDisk = node.random.next() }
             let restored = try restore(
                 node.settings, disk: node.disk, seed: node.random.next(), now: localTime)
@@ -81,8 +81,8 @@ extension Simulation {
         if node.isAlive { wakeLog(node) }
     }
 
-    /// Returns the other members, from the replicated state if it lists them. Returns nil, and fails the
-    /// start, if the node has no way to know them.
+    /// Returns the node's peers, from the member list in its replicated state if there is one. If the peers
+    /// can't be determined, fails the node's start and returns nil.
     private func peers(of node: SimulatedNode, _ replica: borrowing Replica) -> [NodeID]? {
         if replica.keyspace.memberList.version > 0 {
             return replica.members.map(\.id).filter { $0 != node.id }
@@ -138,7 +138,8 @@ extension Simulation {
             node.restartAfterDiskCrash = nil
             scheduleStart(node, after: wait)
         }
-        // After the faults have ended, a node of the healthy set must not stay down.
+        // Once fault injection has ended, restart any node that is required to make progress (the healthy
+        // set).
         if phase != .safety, healthyNodes.contains(node.index) {
             scheduleStart(node, after: .milliseconds(100))
         }
@@ -179,7 +180,7 @@ extension SimulatedNode {
         self.recovered = recovered
         self.hasDetectedLoss = hasDetectedLoss
         lossReporter = nil
-        // An earlier loss still counts unless the node has recovered from it.
+        // Clear a data loss from an earlier restart only if the recovered state now includes what was lost.
         if let lostState, !lostState.isMissing(by: recovered) { self.lostState = nil }
         if hasDiskDamage, acknowledged.isMissing(by: recovered) { lostState = lostState ?? acknowledged }
         lacksVote = lostState != nil || hasDetectedLoss

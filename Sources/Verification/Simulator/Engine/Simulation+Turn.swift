@@ -27,7 +27,7 @@ extension Simulation {
         queue.add(.wake(node: Int32(node.index), incarnation: Int32(node.incarnation)), at: moment)
     }
 
-    /// Runs one turn of the event loop, if it has work and is not busy.
+    /// Runs one event loop iteration (a turn), if the node has work and is not busy.
     func turn(_ node: SimulatedNode) {
         guard node.state == .running, violation == nil else { return }
         let freeAt = max(node.busyUntil, node.loopStallsUntil)
@@ -146,7 +146,8 @@ extension Simulation {
         case .transition(let transition):
             if transition.to == .leader { statistics.elections += 1 }
         case .changed, .stepped, .announced, .messageEnded, .deliver, .traced, .transferEnded: break
-        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break  // Handled by the node.
+        // These effects are handled inside `Node`.
+        case .persist, .send, .readLog, .checkpoint, .fetchSnapshot, .frozen: break
         }
     }
 
@@ -168,7 +169,7 @@ extension Simulation {
         }
     }
 
-    /// Fails the run if an event loop keeps running turns without any input.
+    /// Fails the run if a node's event loop keeps iterating without any input.
     private func checkForBusyLoop(_ node: SimulatedNode) {
         node.idleTurns = node.inbox.isEmpty ? node.idleTurns + 1 : 0
         if node.idleTurns > 20_000 {

@@ -43,8 +43,8 @@ extension Simulation {
     }
 
     /// Handles a node that is about to vote although it has lost data. If the node knew of the loss, this is
-    /// a violation. Otherwise no peer that knew of the loss was reachable in time, and the operator replaces
-    /// the disk. Returns false if the process ended.
+    /// a violation. Otherwise the node could not have known, and the simulated operator replaces its disk.
+    /// Returns false if the process ended.
     private func handleUndetectedLoss(_ node: SimulatedNode, _ lostState: AcknowledgedState) -> Bool {
         if node.hasDetectedLoss || node.lossReporter != nil {
             let source =
@@ -75,8 +75,8 @@ extension Simulation {
         node.disk.cancelInjections()
         node.isDiskReplaced = true
         recordDataLoss(of: node)
-        // A node that joined later got its id from the cluster, and ids are never reused. After losing its
-        // disk it must be replaced by a new member.
+        // A node that joined the running cluster can't reuse its assigned id after losing its disk, so it
+        // must be replaced by a new member.
         if node.joinsLater { replace(node) }
     }
 
@@ -89,15 +89,16 @@ extension Simulation {
         if phase != .safety { restoreHealthyQuorum() }
     }
 
-    /// Handles a peer state reply. The simulator also evaluates the reply independently, to check the node's
-    /// decision.
+    /// Handles a peer's reply about this node's last known Raft state. The simulator also decides for itself
+    /// whether the reply reveals a data loss, to check the node's decision.
     func handlePeerStateReply(
         _ reply: PeerStateReply?, requestNumber: UInt64, from peer: NodeID, _ node: SimulatedNode,
         _ localTime: Instant,
         _ wall: WallTime
     ) {
         guard node.core != nil else { return }
-        // A reply about an earlier term than the node's current one is inconclusive.
+        // The reply reveals a data loss if the peer knew this node to have a later term, or a longer log in
+        // the same term. A reply about an earlier term proves nothing.
         let (term, last) = (node.core!.replica.raft.term, node.core!.replica.raft.lastIndex)
         if node.lostState != nil, let known = reply?.lastKnownState,
             known.term > term || (known.term == term && known.matchIndex > last)
@@ -116,7 +117,8 @@ extension Simulation {
 }
 
 extension Raft {
-    /// Returns whether the acknowledged state is durable again, or has since been superseded on all nodes.
+    /// Returns whether the node has made up for a data loss: its term and durable log have caught up with
+    /// `acknowledged`.
     fileprivate func hasRecovered(_ acknowledged: AcknowledgedState) -> Bool {
         var durable = AcknowledgedState(of: self)
         durable.last = LogPosition(index: durableIndex, term: self.term(at: durableIndex) ?? .zero)

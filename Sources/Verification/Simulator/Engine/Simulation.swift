@@ -1,5 +1,5 @@
 // A whole cluster in one thread: the production node, log and checkpoint code, driven in virtual time. The
-// ``Plan``, which is generated from a seed, determines the entire run.
+// ``Plan`` (faults, clients and limits), which is generated from a seed, determines the entire run.
 
 import Consensus
 import NodeCore
@@ -10,9 +10,9 @@ import WAL
 
 /// A run of a simulated cluster.
 public final class Simulation {
-    /// The plan of the run.
+    /// The run's configuration, generated from its seed: faults, clients and limits.
     public let plan: Plan
-    /// True time since the run began.
+    /// The simulation's global virtual time since the run began. The nodes' own clocks may differ from it.
     public var now: Instant { Instant(nanoseconds: time) }
     /// The current phase.
     public internal(set) var phase = Phase.safety
@@ -36,7 +36,7 @@ public final class Simulation {
     var isOver = false
     private var stepNumber: UInt64 = 0
 
-    // The events and effects of the current turn.
+    // The events and effects of the current event loop iteration.
     var events: [NodeEvent] = []
     var effects: [NodeEffect] = []
 
@@ -72,7 +72,8 @@ public final class Simulation {
             disk.latency = DiskLatency(sync: plan.machines[index].sync)
             var options = plan.knobs.raft
             options.id = NodeID(UInt64(index) + 1)
-            // A node that joins later gets the member list from its data directory.
+            // A node that joins the running cluster starts without a configured member list; it reads the
+            // list from its data directory.
             let joinsLater = index >= plan.nodeCount
             var settings = RestoreSettings(
                 dataDirectory: "/data/n", nodeName: "n\(index + 1)", cluster: Self.cluster,

@@ -30,7 +30,8 @@ public struct Statistics: Sendable {
     public internal(set) var installs = 0
     /// Starts that failed because of the contents of the disk.
     public internal(set) var failedStarts = 0
-    /// Disks that were replaced because of a data loss that no reachable peer could detect.
+    /// Disks that the simulated operator replaced because they had lost data, and neither the node nor a
+    /// reachable peer could detect it.
     public internal(set) var silentLosses = 0
     /// Nodes that regained their vote after losing data.
     public internal(set) var rejoined = 0
@@ -49,7 +50,7 @@ public struct Statistics: Sendable {
         }
     }
 
-    /// The `Int` counters, in a fixed order.
+    /// Key paths to all `Int` counters, in the order in which ``text`` lists them.
     private static var fields: [WritableKeyPath<Statistics, Int>] {
         [
             \.runs, \.turns, \.peerRequests, \.bytes, \.operations, \.completed, \.rejected, \.unknown,

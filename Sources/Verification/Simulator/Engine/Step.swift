@@ -5,7 +5,7 @@ public import Primitives
 public struct Step: ~Copyable {
     /// The step's number, from 1.
     public let number: UInt64
-    /// The true time since the run began, which nodes cannot see.
+    /// The simulation's global virtual time since the run began. Nodes see only their own clocks.
     public let time: Instant
     /// What happened.
     public let payload: Payload
@@ -24,7 +24,7 @@ public struct Step: ~Copyable {
         case paused(node: Int)
         /// A process was resumed.
         case resumed(node: Int)
-        /// A turn of a node's event loop.
+        /// One iteration of a node's event loop.
         case turn(Turn)
         /// A log thread has executed commands. The reports are delivered now or slightly later.
         case logTurn(LogTurn)
@@ -49,10 +49,10 @@ public struct Step: ~Copyable {
     }
 }
 
-/// A turn of a node's event loop.
+/// One iteration of a node's event loop.
 public struct Turn {
     package let node: Int
-    /// The incarnation of the node's process.
+    /// The number of times that the node's process has started.
     public let incarnation: Int
     /// The node's own monotonic clock.
     public let now: Instant
@@ -67,7 +67,7 @@ public struct Turn {
 /// A batch of commands that a log thread has executed.
 public struct LogTurn {
     package let node: Int
-    /// The incarnation of the node's process.
+    /// The number of times that the node's process has started.
     public let incarnation: Int
     /// The commands executed.
     public let commands: [LogCommand]
@@ -78,7 +78,7 @@ public struct LogTurn {
 /// A batch of commands that a checkpoint thread has executed.
 public struct CheckpointTurn {
     package let node: Int
-    /// The incarnation of the node's process.
+    /// The number of times that the node's process has started.
     public let incarnation: Int
     /// The commands executed.
     public let commands: [CheckpointCommand]
@@ -129,7 +129,7 @@ public enum ExitCause: Sendable, Equatable, CustomStringConvertible {
 
 /// A phase of a run.
 public enum Phase: String, Sendable {
-    /// Any fault may occur.
+    /// The fault injection phase. Any fault may occur, and only safety is required.
     case safety
     /// The faults have ended for at least a majority of nodes (the healthy set). These nodes must make
     /// progress while clients keep sending requests.

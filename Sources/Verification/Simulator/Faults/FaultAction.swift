@@ -9,11 +9,12 @@ public enum Target: Sendable, Equatable, CustomStringConvertible {
     case node(Int)
     /// The leader of the latest term when the fault begins, or the given node if there is no leader.
     case leader(otherwise: Int)
-    /// The node at this offset from the leader, or from node 0 if there is no leader.
+    /// The node whose index is the leader's plus this offset, wrapping around. Node 0 stands in for the
+    /// leader if there is none.
     case follower(Int)
     /// Every node.
     case all
-    /// A majority: `count` consecutive nodes, starting at the given index.
+    /// Several nodes that form a majority: `count` consecutive ones, starting at index `from`.
     case several(from: Int, count: Int)
 
     /// As in `n3`, `the leader`, `all nodes`.
@@ -34,13 +35,16 @@ public enum Partition: Sendable, Equatable, CustomStringConvertible {
     case isolate(Target, sends: Bool, hears: Bool)
     /// The nodes in the bit mask are cut off from the others. With `oneWay`, they can still receive.
     case halves(UInt64, oneWay: Bool)
-    /// Two halves that are cut off from each other, while this node reaches both.
+    /// The nodes in the bit mask are cut off from the rest, except that the given bridge node reaches both
+    /// sides.
     case bridge(Int, UInt64)
-    /// The target node and the node at this offset from it can reach each other, but no other node.
+    /// Isolates two nodes, which can still reach each other: the target, and the node whose index is the
+    /// target's plus this offset.
     case isolatePair(Target, Int)
     /// Only the link between two nodes is cut; with `oneWay`, in one direction.
     case pair(Int, Int, oneWay: Bool)
-    /// Each node reaches only its neighbours on a ring, which form a majority together with it.
+    /// The nodes form a ring, and each reaches only its nearest neighbours: just enough of them to form a
+    /// majority with it.
     case ring
 
     /// As in `n3 cut off`, `n1 n2 | n3 n4 n5`.
@@ -68,9 +72,10 @@ public enum FaultAction: Sendable, Equatable {
     case kill(Target)
     /// Cuts the power; unsynced data is lost, kept, torn or garbled. The node restarts when the fault ends.
     case powerCut(Target)
-    /// Kills the process or cuts the power during a disk operation, after `operations` others.
+    /// Lets `operations` disk operations complete, then kills the process (or cuts the power) during the next
+    /// one.
     case crashAtOperation(Target, operations: Int, power: Bool)
-    /// Pauses the process, while its sockets keep filling.
+    /// Pauses the process. Incoming messages keep queuing in its sockets.
     case pause(Target)
     /// Stalls the log thread, while the event loop keeps running.
     case stallDisk(Target)
@@ -80,7 +85,7 @@ public enum FaultAction: Sendable, Equatable {
     case slowDisk(Target, factor: Int)
     /// Limits the disk's free space to `left` bytes.
     case diskFull(Target, left: Int)
-    /// Fails the next applicable disk operation, after `skipping` others.
+    /// Lets `skipping` applicable disk operations succeed, then fails the next one with this fault.
     case diskError(Target, DiskFault, skipping: Int)
     /// Silently damages durable data.
     case damage(Target, Damage)
@@ -112,7 +117,8 @@ public enum FaultAction: Sendable, Equatable {
     case loadSpike(factor: Int, impatient: Bool, Target?)
     /// The disk is lost. The node restarts with an empty one when the fault ends.
     case loseDisk(Target)
-    /// The disk is copied, and replaced by that copy when the fault ends.
+    /// Takes a copy of the disk when the fault begins, and rolls the disk back to that copy when the fault
+    /// ends.
     case restoreOldDisk(Target)
     /// Two machines lose power and try to start with each other's disks. They get their own disks back when
     /// the fault ends.
@@ -129,8 +135,8 @@ public enum FaultAction: Sendable, Equatable {
     public enum Damage: String, Sendable {
         /// A bit flips in an older segment of the log.
         case rotOldSegment
-        /// A bit flips in the newest segment, before the last synced write. That later write lets recovery
-        /// tell the damage from a torn write.
+        /// A bit flips in the newest log segment, before the last synced write. Because valid data follows
+        /// the damage, recovery can distinguish it from a torn write.
         case rotNewestSegment
         /// A bit flips in a checkpoint.
         case rotCheckpoint
@@ -235,7 +241,7 @@ extension FaultAction: CustomStringConvertible {
     }
 }
 
-/// A fault in a run's schedule.
+/// A fault with its start time and duration in a run.
 public struct PlannedFault: Sendable, Equatable, CustomStringConvertible {
     /// The fault's number in the original plan. It stays the same when the minimizer removes other faults.
     public var number: Int

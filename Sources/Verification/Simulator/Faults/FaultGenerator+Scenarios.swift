@@ -27,7 +27,7 @@ extension FaultGenerator {
         }
     }
 
-    /// Returns a random time at least `rest` before the faults end.
+    /// Returns a random time that leaves at least `rest` until the end of the fault injection phase.
     private mutating func moment(leaving rest: Instant.TimeAmount) -> Instant {
         let latest = plan.safety.nanoseconds - rest.nanoseconds
         return Instant(nanoseconds: Int64(familyRandom.below(max(1, Int(latest)))))
@@ -46,9 +46,9 @@ extension FaultGenerator {
 
     private mutating func follower() -> Int { familyRandom.number(in: 1...(plan.machineCount - 1)) }
 
-    /// Partitions the leader and one follower from the others. These two nodes must not serve requests from
-    /// their stale state while the majority moves on. The follower's disk may be slow, so that its entries
-    /// are truncated before they are durable.
+    /// Partitions the leader and one follower from the majority, to check that these two don't serve stale
+    /// reads. The follower's disk may also be slowed, so that its log entries get truncated before they are
+    /// durable.
     private mutating func drawMinorityLeader() {
         let (offset, duration, at) = (follower(), span(800, 3000), moment(leaving: .seconds(5)))
         addLoadSpike(at: at, duration: duration + .milliseconds(500), impatient: familyRandom.coinFlip())
@@ -64,8 +64,8 @@ extension FaultGenerator {
             at: cut + .milliseconds(1))
     }
 
-    /// Takes a node out during heavy writes, so that it needs a snapshot when it returns, and then injects
-    /// further faults.
+    /// Takes a node down or isolates it during heavy writes, so that it needs a snapshot when it returns.
+    /// Then injects further faults.
     private mutating func drawLaggingFollower() {
         let node = familyRandom.below(plan.machineCount)
         let (duration, at) = (span(1200, 8000), moment(leaving: .seconds(12)))
@@ -96,7 +96,7 @@ extension FaultGenerator {
         for _ in 0..<familyRandom.number(in: 0...2) { drawReturn(of: node, at: returnsAt + span(1, 1500)) }
     }
 
-    /// Adds a fault shortly after a node has returned.
+    /// Adds a fault shortly after a node has come back from an outage.
     private mutating func drawReturn(of node: Int, at moment: Instant) {
         switch familyRandom.below(9) {
         case 0, 1:
@@ -137,8 +137,9 @@ extension FaultGenerator {
         add(.kill(victims), duration: span(10, 300), at: at + duration + span(1, 300))
     }
 
-    /// Creates divergent logs just before the faults end, and then restarts all nodes, of which only a bare
-    /// majority may return. They must elect a leader although one log is longer and another has a later term.
+    /// Creates divergent logs just before fault injection ends, then restarts all nodes. Possibly only a bare
+    /// majority comes back. It must elect a leader although one node has the longest log and another has a
+    /// later term.
     private mutating func drawLateDivergentLogs() {
         let duration = span(600, 1600)
         let at = Instant(nanoseconds: plan.safety.nanoseconds - duration.nanoseconds)
@@ -166,9 +167,9 @@ extension FaultGenerator {
         add(familyRandom.coinFlip() ? .kill(node) : .powerCut(node), duration: span(10, 1000), at: crashAt)
     }
 
-    /// Loses a node's disk, or restores it from an older copy, while a second node is behind. Then kills the
-    /// leader, which has all entries. The two nodes that lack entries must not conclude that those entries
-    /// never existed.
+    /// Loses one node's disk, or rolls it back, while a second node is lagging. Then kills the leader, which
+    /// has all entries. The two nodes that lack committed entries must not carry on as if those entries never
+    /// existed.
     private mutating func drawDataLoss() {
         let node = familyRandom.pick(plan.damageableNodes)
         let (at, duration) = (moment(leaving: .seconds(8)), span(500, 3000))

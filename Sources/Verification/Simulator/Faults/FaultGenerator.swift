@@ -5,7 +5,8 @@ struct FaultGenerator {
     let plan: Plan
     var random: SeededRandom
     private var faults: [PlannedFault] = []
-    /// The random stream of the fault family that is being generated.
+    /// The random generator for the fault family (such as partitions or power cuts) that is currently being
+    /// generated.
     var familyRandom = SeededRandom(seed: 0)
 
     init(plan: Plan, random: SeededRandom) {
@@ -36,7 +37,7 @@ struct FaultGenerator {
     }
 
     mutating func add(_ action: FaultAction, duration: Instant.TimeAmount = .zero, at: Instant? = nil) {
-        // The fault can begin at any time in the safety phase.
+        // Unless `at` is given, the fault begins at a random time in the fault injection (safety) phase.
         let latest = Int(plan.safety.nanoseconds)
         let drawn = Instant(nanoseconds: Int64(familyRandom.below(latest)))
         faults.append(PlannedFault(number: 0, at: at ?? drawn, duration: duration, action: action))
@@ -127,7 +128,7 @@ struct FaultGenerator {
         case .clogs, .partitions, .flapping, .resets, .loss, .slowLinks, .clientCuts: drawNetwork(family)
         case .wallSteps:
             let amount = familyRandom.logUniform(1_000...3_600_000_000)
-            // Half of the steps are corrected after a while, as NTP would.
+            // Half of the wall-clock jumps are undone after a while, as NTP would do.
             let duration = amount % 2 == 0 ? Instant.TimeAmount.milliseconds(200 + amount % 10_000) : .zero
             add(
                 .stepWallClock(target(), milliseconds: familyRandom.coinFlip() ? amount : -amount),
@@ -191,7 +192,7 @@ struct FaultGenerator {
         }
     }
 
-    /// Takes a node out for long enough that the entries it needs are compacted.
+    /// Stops or isolates a node for so long that the leader compacts the log entries that the node needs.
     private mutating func drawLongOutage() {
         let node = familyRandom.below(plan.machineCount)
         let outage: FaultAction =
@@ -206,7 +207,8 @@ struct FaultGenerator {
         )
         let span = familyRandom.duration(
             Instant.TimeAmount(nanoseconds: from), Instant.TimeAmount(nanoseconds: upTo))
-        // The node returns before the faults end, so that it catches up during the safety phase.
+        // Bring the node back before fault injection ends, so that it has to catch up while other faults are
+        // active.
         let latest = max(1, Int(plan.safety.nanoseconds - span.nanoseconds))
         let at = Instant(nanoseconds: Int64(familyRandom.below(latest)))
         add(outage, duration: span, at: at)

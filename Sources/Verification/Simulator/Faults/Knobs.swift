@@ -19,7 +19,7 @@ public struct Knobs: Sendable {
         case checkpoints
         /// Sizes of the log's files.
         case log
-        /// The store's history retention.
+        /// How much revision history the store keeps.
         case history
         /// The chunk size of snapshot fetches.
         case fetch
@@ -99,8 +99,8 @@ public struct Knobs: Sendable {
             fetchChunk = random.logUniform(16...2048)
             record(.fetch, "fetchChunk", fetchChunk)
         }
-        // The log is compacted in whole segments, so they must be small or no follower would ever need a
-        // snapshot.
+        // Use small segments. The log is compacted in whole segments, so with large ones a short run would
+        // never compact it and no follower would need a snapshot.
         guard random.happens(900_000) else { return }
         log.segmentBytes = 4096
         record(.log, "segmentBytes", log.segmentBytes)
@@ -160,8 +160,8 @@ public struct Knobs: Sendable {
         store.historyAge = Int64(random.logUniform(1...10_000))
         store.historyBytes = random.logUniform(512...65_536)
         store.stepsPerCommand = random.number(in: 1...8)
-        // Reuse `stepsPerCommand` rather than drawing new random values, so that existing seeds produce the
-        // same plans.
+        // Reuse `stepsPerCommand` rather than drawing new random values, so that existing seeds still produce
+        // the same runs.
         store.deletionBatchSize = store.stepsPerCommand
         replica.changesPerTurn = store.stepsPerCommand
         record(.history, "minimumRevisions", Int(store.minimumRevisions))

@@ -3,15 +3,15 @@ public import Primitives
 /// Everything about a run that is decided before it begins. It is derived from the seed and the profile, and
 /// can be printed and reduced.
 public struct Plan: Sendable {
-    /// The seed from which the plan was generated.
+    /// The seed from which the run's configuration was generated.
     public let seed: UInt64
-    /// The profile.
+    /// The profile, which sets the cluster size, the run length and the possible faults.
     public let profile: Profile
     /// The initial number of nodes, all of which are voters.
     public let nodeCount: Int
     /// The number of nodes that may join while the cluster runs.
     public internal(set) var joiningCount = 0
-    /// The duration of the safety phase. After it the faults end, and the cluster must make progress.
+    /// The duration of the fault injection (safety) phase. Afterwards the cluster must make progress.
     public internal(set) var safety: Instant.TimeAmount
     /// The fault families that are enabled.
     public internal(set) var families: [FaultFamily] = []
@@ -29,10 +29,11 @@ public struct Plan: Sendable {
     public internal(set) var coordination = CoordinationPlan()
     /// The faults, in time order.
     public internal(set) var faults: [PlannedFault] = []
-    /// The nodes whose durable data may be damaged. They are a minority, so for all acknowledged data a
-    /// majority has a copy that is either intact or known to be damaged.
+    /// The nodes whose durable data may be damaged. They are a minority, so that every acknowledged write
+    /// keeps at least one intact copy.
     public internal(set) var damageableNodes: [Int] = []
-    /// The nodes that are healed after the safety phase: at least a majority. The others keep their faults.
+    /// The nodes whose faults are cleared when fault injection ends: at least a majority. The other nodes
+    /// keep their faults.
     public internal(set) var healthyNodes: [Int] = []
     /// Whether a leadership transfer is tested after the cluster has recovered.
     public internal(set) var endsWithTransfer = false
@@ -165,7 +166,7 @@ public struct MachinePlan: Sendable {
     public internal(set) var checkpointsRarely = false
     /// How far the wall clock is ahead, in milliseconds.
     public internal(set) var wallOffset = 0
-    /// How fast the clock runs, in parts per million.
+    /// How much faster than true time the clock runs, in parts per million; negative if it runs slow.
     public internal(set) var drift = 0
 }
 

@@ -1,8 +1,8 @@
 import Consensus
 import Primitives
 
-/// Generates a plan. Each aspect and each fault family has its own random stream, so that changing how one is
-/// generated does not affect the others.
+/// Generates a run's ``Plan`` (faults, clients and limits). Each part of the plan and each fault family has
+/// its own random generator, so that changing how one is generated does not affect the others.
 struct PlanGenerator {
     var swarm: SeededRandom
     var network: SeededRandom
@@ -37,7 +37,8 @@ struct PlanGenerator {
     private mutating func fillMachineFault(_ plan: inout Plan) {
         plan.machineFault = MachineFault(
             kind: swarm.pick(MachineFault.Kind.allCases), affectsLeader: swarm.happens(750_000))
-        // The timing guarantees only hold with the production limits.
+        // Keep the production limits in runs that end with a machine fault, because the timing guarantees
+        // checked there do not hold with shrunken limits.
         plan.families.removeAll { $0 == .smallLimits || $0 == .snapshotPressure }
         // Shorten the cooldown between automatic leadership transfers, so that a transfer during the earlier
         // faults does not block the next one. This is the only limit that differs from production.
@@ -117,13 +118,14 @@ struct PlanGenerator {
         }
     }
 
-    /// Chooses the nodes whose disks may be damaged, and those that are healed.
+    /// Chooses the nodes whose disks may be damaged, and the nodes whose faults are cleared when fault
+    /// injection ends.
     private mutating func fillHealthyNodes(_ plan: inout Plan) {
         let order = shuffled(plan.nodeCount)
         let minority = (plan.nodeCount - 1) / 2
         let (damageableCount, healsAll, unhealedCount) = (
             swarm.number(in: 0...max(0, minority)), swarm.coinFlip() || plan.machineFault != nil,
-            // A bare majority is the hardest case for liveness.
+            // Half of the time, heal only a bare majority, which is the hardest case for liveness.
             swarm.coinFlip() ? max(0, minority) : swarm.number(in: 0...max(0, minority))
         )
         (plan.endsWithTransfer, plan.endsWithLinkCut) = (swarm.coinFlip(), swarm.coinFlip())
@@ -132,7 +134,8 @@ struct PlanGenerator {
             plan.damageableNodes = order.prefix(max(1, damageableCount)).sorted()
         }
         if minority == 0 { plan.damageableNodes = [] }
-        // The damageable nodes are the first to be left unhealed, because they may be lost permanently.
+        // When some nodes stay faulty, choose those with damageable disks first, because they may be
+        // permanently lost anyway.
         plan.healthyNodes = healsAll ? Array(0..<plan.nodeCount) : order.dropFirst(unhealedCount).sorted()
         for newcomer in plan.nodeCount..<plan.machineCount {
             if healsAll || swarm.coinFlip() { plan.healthyNodes.append(newcomer) }

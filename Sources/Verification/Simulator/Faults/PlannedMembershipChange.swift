@@ -3,8 +3,8 @@ import Replication
 
 /// A membership change that the operator requests.
 public struct PlannedMembershipChange: Sendable, CustomStringConvertible {
-    /// The kind of change. Members are identified by their index in a list that is only known when the change
-    /// is made.
+    /// The kind of change. A member is given as a position in the member list, which is resolved only when
+    /// the change is made.
     enum Kind: Sendable {
         /// A new machine joins as a voter or learner, optionally replacing a member.
         case join(asLearner: Bool, replaces: Int?)
@@ -20,7 +20,8 @@ public struct PlannedMembershipChange: Sendable, CustomStringConvertible {
 
     /// The time of the request.
     let at: Instant.TimeAmount
-    /// The node that receives the request, or another one if it does not exist.
+    /// The index of the node that receives the request. If that node has not joined or is gone, another one
+    /// is used.
     let node: Int
     let kind: Kind
 

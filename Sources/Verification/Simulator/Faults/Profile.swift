@@ -25,7 +25,7 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// The duration of the safety phase.
+    /// The duration of the fault injection (safety) phase.
     var safety: Instant.TimeAmount {
         switch self {
         case .lite: .seconds(12)
@@ -35,7 +35,8 @@ public enum Profile: String, CaseIterable, Sendable {
         }
     }
 
-    /// The total number of client operations in the safety phase, in the absence of faults.
+    /// The range of the total number of client operations that a run would perform in its fault injection
+    /// phase if no fault slowed it down.
     var operations: ClosedRange<Int> {
         switch self {
         case .lite: 60...200

@@ -1,7 +1,7 @@
 public import Primitives
 
-/// The parts removed from a plan in the search for the smallest run that still fails. It can be passed on the
-/// command line.
+/// The parts removed from a run's ``Plan`` in the search for the smallest run that still fails. A reduction
+/// can be passed on the command line.
 public struct Reduction: Sendable, Equatable, CustomStringConvertible {
     /// The numbers of the removed faults.
     public var faults: [Int] = []
@@ -9,9 +9,9 @@ public struct Reduction: Sendable, Equatable, CustomStringConvertible {
     public var clients: [Int] = []
     /// The knob groups that are reset to their defaults.
     public var knobs: [Knobs.Group] = []
-    /// Whether the links' background faults are disabled.
+    /// Whether the network's constant background faults, such as random loss and duplication, are disabled.
     public var plainNetwork = false
-    /// When the faults end; nil if as planned.
+    /// The shortened duration of the fault injection phase; nil to keep the planned duration.
     public var safety: Instant.TimeAmount?
 
     /// Creates a reduction that removes nothing.

@@ -1,4 +1,5 @@
-// Consistency checks: the hashing thread, and a final check that makes one replica diverge.
+// Simulates the comparison of state hashes between replicas, and a final check that corrupts one replica to
+// verify that the divergence is detected.
 
 import Consensus
 import NodeCore
@@ -7,8 +8,8 @@ import Replication
 import Store
 
 extension Plan {
-    /// Whether replicas compare hashes of their states. The extra messages change all later random draws of
-    /// the network, so only a quarter of the seeds enable the comparison.
+    /// Whether replicas compare hashes of their states. Only a quarter of the seeds enable this, because its
+    /// extra messages shift the network's random sequence and so change the rest of the run.
     public var comparesStates: Bool { seed % 4 == 0 }
 
     /// The interval between state comparisons. It is short, so that many comparisons overlap with faults.
@@ -26,7 +27,8 @@ extension Simulation {
         node.inbox.append(.event(.hashed(round, hasher.finish())))
     }
 
-    /// Corrupts the state of the leader or another member. Returns false if the run has no such check.
+    /// Begins the final divergence check by corrupting the state of one member, possibly the leader. Returns
+    /// false if this run does not include that check.
     func beginDivergence() -> Bool {
         guard plan.comparesStates, !progress.startedChecks.contains(.divergence), let leader,
             leader.core?.canCompareStates == true, healthyNodes.count > 1,
@@ -40,15 +42,16 @@ extension Simulation {
         return true
     }
 
-    /// Checks invariant V9. If the other nodes are a majority, the diverged replica must go out of service
-    /// and another node must lead. Otherwise the mismatch must be reported. This check ends the run, because
-    /// the states differ permanently.
+    /// Checks that a corrupted replica is detected (invariant V9). If the other nodes are a majority, that
+    /// replica must go out of service and another node must lead. Otherwise the mismatch must be reported.
+    /// This check is the run's last, because the states differ permanently.
     func checkDivergence(_ check: FinalCheck) {
         let victim = nodes[check.leader]
         let others = healthyNodes.filter { $0 != victim.index }
         let isOutOfService = victim.core?.outOfService != nil
         if others.count > 1, isQuorum(others) {
-            // Members without a vote count in the comparison, but can't elect a leader.
+            // Members that abstain from voting still take part in the hash comparison. Require a new leader
+            // only if the members that can vote form a quorum.
             let canElect = isQuorum(healthyNodes.filter { nodes[$0].core?.replica.raft.abstains == false })
             isOver = isOutOfService && (!canElect || leader.map { $0 !== victim } == true)
         } else {

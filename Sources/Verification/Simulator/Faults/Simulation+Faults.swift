@@ -230,7 +230,7 @@ extension Simulation {
         }
     }
 
-    /// Flips a bit in a segment other than the newest. At the end of the newest segment, damage is
+    /// Flips a bit in a log segment other than the newest. The newest is avoided because damage at its end is
     /// indistinguishable from a torn write.
     private func rotOldSegment(of node: SimulatedNode) {
         let paths = node.disk.paths(ending: ".log").dropLast()
@@ -292,8 +292,8 @@ extension Simulation {
         func side(_ mask: UInt64, _ index: Int) -> Bool { mask >> UInt64(index) & 1 == 1 }
         switch partition {
         case .isolate(_, let sends, let hears):
-            // With both flags set, both directions are cut. Otherwise `sends` selects the outgoing links, or
-            // else the incoming ones.
+            // If `sends` and `hears` are both set, cut both directions. If only `sends` is set, cut the
+            // node's outgoing links; otherwise cut its incoming links.
             let isBoth = sends && hears
             return (from == node && (isBoth || sends)) || (to == node && (isBoth || !sends))
         case .halves(let mask, let oneWay):

@@ -14,7 +14,8 @@ extension Simulation {
         }
         if plan.endsWithLinkCut, !progress.startedChecks.contains(.cut), beginLinkCut() { return true }
         guard plan.endsWithTransfer, !progress.startedChecks.contains(.transfer) else { return false }
-        // Nodes may still be waiting for responses that were lost during the last faults.
+        // First let the cluster go quiet, because nodes may still be waiting for responses that were lost
+        // during the last faults.
         guard progress.startedChecks.contains(.quiesce) else {
             begin(FinalCheck(kind: .quiesce, leader: leader?.index ?? 0, at: time))
             return true
@@ -69,7 +70,7 @@ extension Simulation {
     // MARK: - Link cut
 
     /// Cuts the link between the leader and one other node, in one or both directions. The leader still
-    /// reaches a quorum, so neither the leader nor the term may change (V4).
+    /// reaches a quorum, so neither the leader nor the term may change (invariant V4).
     private func beginLinkCut() -> Bool {
         progress.startedChecks.append(.cut)
         guard let leader, let term = leader.core?.replica.raft.term else { return false }

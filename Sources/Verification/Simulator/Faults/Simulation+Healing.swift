@@ -8,14 +8,16 @@ import Store
 
 /// The cluster's progress since the faults ended.
 struct LivenessProgress {
-    /// The time when the faults ended, or when the last node of the healthy set started, if later.
+    /// The time when fault injection ended or, if later, when the last of the nodes that must make progress
+    /// (the healthy set) started.
     var healedAt: Int64 = 0
     var leaderFoundAt: Int64?
     /// The time when the clients stopped.
     var settling: Int64?
-    /// The probe operation in flight.
+    /// The number of the probe in flight: a test write or read that checks that the recovered cluster serves
+    /// requests.
     var probe: Int?
-    /// The number of probe operations that have completed.
+    /// The number of probes (test writes and reads on the recovered cluster) that have completed.
     var probed = 0
     /// The final check in progress.
     var check: FinalCheck?
@@ -25,12 +27,14 @@ struct LivenessProgress {
     var startedChecks: [FinalCheck.Kind] = []
 }
 
-/// A disturbance that a recovered cluster must tolerate.
+/// An end-of-run test: one disturbance, such as a link cut or a leadership transfer, that the recovered
+/// cluster must tolerate.
 struct FinalCheck {
     enum Kind { case cut, quiesce, transfer, machineFault, divergence }
 
     var kind: Kind
-    /// The node that must be the leader. `term` is set if its term must not change.
+    /// `leader` is the node that is expected to be leader. `term` is set if the Raft term must not change
+    /// during the check.
     var leader: Int
     var term: Term?
     /// The start time.
@@ -55,7 +59,8 @@ extension Simulation {
         loadSpikes = []
         for index in healthyNodes { connect(nodes[index]) }
         for link in network.links.indices {
-            // New messages must not queue behind those that were delayed.
+            // Reset the link's last arrival time, so that new messages do not queue behind those that a fault
+            // delayed.
             network.links[link].lastArrival = min(network.links[link].lastArrival, time)
             guard network.links[link].clogs > 0 else { continue }
             network.links[link].clogs = 0
@@ -80,7 +85,7 @@ extension Simulation {
         heal(node)
     }
 
-    /// Restores the links between the node and the healthy set.
+    /// Restores the links between this node and the healthy set (the nodes that must make progress).
     private func connect(_ node: SimulatedNode) {
         for index in healthyNodes where index != node.index {
             network.links[network.linkIndex(index, node.index)].cuts = 0
@@ -88,7 +93,8 @@ extension Simulation {
         }
     }
 
-    /// Adds a node that joined after the faults ended to the healthy set.
+    /// Adds a node to the healthy set (the nodes that must make progress) after fault injection has ended,
+    /// for example because it has just joined.
     func include(_ node: SimulatedNode) {
         healthyNodes.append(node.index)
         healthyNodes.sort()
@@ -122,9 +128,9 @@ extension Simulation {
         (node.loopStallsUntil, node.diskStallsUntil) = (0, 0)
     }
 
-    /// Permanently isolates a node that is not healed, and may also cut its power.
+    /// Permanently isolates a node that is not required to make progress, and may also cut its power.
     private func exclude(_ node: SimulatedNode) {
-        // A node that has not joined yet may still do so.
+        // Don't isolate a machine that has not joined the cluster yet, because it may still join.
         guard !node.joinsLater || node.incarnation > 0 else { return }
         node.isExcluded = true
         for other in nodes.indices where other != node.index {
@@ -149,21 +155,23 @@ extension Simulation {
         }
     }
 
-    /// Chooses the healthy set: the planned nodes that are still available, plus any needed for a quorum.
+    /// Chooses the healthy set (the nodes that must make progress): the planned nodes that are still members,
+    /// plus any others needed for a quorum.
     private func chooseHealthyNodes() {
         healthyNodes = plan.healthyNodes.filter { nodes[$0].exists && isMember(nodes[$0]) }
         while let other = nodeNeededForQuorum() { healthyNodes.append(other.index) }
         healthyNodes.sort()
     }
 
-    /// Returns a node to add to the healthy set so that it has a quorum that can vote, or nil if none is
+    /// Returns a node to heal so that the healthy nodes that can vote form a quorum. Returns nil if none is
     /// needed or available.
     private func nodeNeededForQuorum() -> SimulatedNode? {
         guard !isQuorum(healthyNodes.filter { !nodes[$0].lacksVote }) else { return nil }
         let others = nodes.filter {
             !healthyNodes.contains($0.index) && $0.exists && !$0.lacksVote && isMember($0)
         }
-        // With membership changes, wait for a joining node to get its vote.
+        // No node is left to complete the quorum. Fail, unless the run has membership changes, in which case
+        // a joining node may still become a voter.
         if others.isEmpty, !changesMembers {
             fail("engine", "too many nodes are permanently lost to form a quorum; node states: \(nodeStates)")
         }
@@ -190,7 +198,8 @@ extension Simulation {
     }
 
     func checkProgress() {
-        // After a membership change, a quorum may need other nodes than when the faults ended.
+        // Update the healthy set, because a membership change since fault injection ended may have changed
+        // which nodes form a quorum.
         if changesMembers {
             healthyNodes.removeAll { !isMember(nodes[$0]) }
             restoreHealthyQuorum()
@@ -220,7 +229,8 @@ extension Simulation {
             }
             let hasLeader = leader.map { healthyNodes.contains($0.index) } ?? false
             let timeout = 10 * plan.knobs.raft.electionTimeout.upperBound.nanoseconds
-            // A leader may have to wait until a bare majority has fetched its snapshot.
+            // If there is a leader, allow extra time for it to become ready. It can't commit until enough
+            // followers have fetched its snapshot to form a majority.
             if time - progress.healedAt > (hasLeader ? timeout + 35_000_000_000 : timeout) {
                 fail(
                     "V1", "no \(hasLeader ? "ready " : "")leader within ten election timeouts: \(nodeStates)")
@@ -235,12 +245,12 @@ extension Simulation {
         }
     }
 
-    /// Waits for pending operations after the clients have stopped, and then runs the probes and final
-    /// checks.
+    /// After the clients have stopped, waits for their pending operations. Then sends test writes and reads
+    /// (probes) and runs the final checks.
     private func checkSettled(since settling: Int64) {
-        // The limit allows for two delays. A snapshot chunk lost before the faults ended takes 30 s to time
-        // out. And when the limit on pending writes is small, a node's cleanup write for a disconnected
-        // client can occupy the only slot for a minute.
+        // Allow 65 s, to cover two possible delays. A snapshot chunk lost before the faults ended takes 30 s
+        // to time out. And if the limit on pending writes is small, the cleanup write for a disconnected
+        // client can block other writes for a minute.
         let limit = settling + 65_000_000_000
         guard clients.allSatisfy({ $0.pendingOperation == nil }) else {
             if time > limit {
@@ -315,7 +325,8 @@ extension Simulation {
             if let reason = whyNotIdle(node, index) { return reason }
         }
         if joiningNodes.contains(where: \.isRequestPending) { return "a join request is pending" }
-        // A removed node that knows none of the remaining members cannot learn of its removal.
+        // A removed node must stop campaigning, but only if it contacts a remaining member. Otherwise it has
+        // no way to learn of its removal.
         for index in removedNodes where nodes[index].isCampaigning(among: healthyNodes) {
             return "n\(index + 1) was removed, but is still campaigning"
         }

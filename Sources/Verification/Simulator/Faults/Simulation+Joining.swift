@@ -16,7 +16,8 @@ struct JoiningNode {
     var replaces: String?
     /// The node to which the joining machine sends its next request.
     var contact: Int
-    /// Rejections are stored under their idempotency key, so each attempt uses a new key.
+    /// The number of the current join attempt. Each attempt uses a new idempotency key, because a repeated
+    /// key would return the earlier rejection.
     var attempt = 1
     /// Whether the machine has sent a join request, and so may have been admitted.
     var hasRequested = false
@@ -42,10 +43,11 @@ struct FetchedBackup {
 }
 
 extension Simulation {
-    /// The client number of the first joining node. Later ones count down from it.
+    /// The pseudo client number under which the first joining node sends its requests. Later joining nodes
+    /// count down from it.
     private static var firstJoinerClient: Int { -1_000 }
 
-    /// Makes a new machine join, if the plan has one left.
+    /// Makes a new machine join, unless the run has already used all of its planned joining machines.
     func join(asLearner: Bool, replacing old: String?, asking node: Int) {
         guard joiningNodes.count < plan.joiningCount else { return }
         let number = joiningNodes.count + 1
@@ -104,9 +106,9 @@ extension Simulation {
         }
         if case .rejected(let rejection)? = result {
             joiningNodes[index].attempt += 1
-            // The member to be replaced has already left.
+            // The member to be replaced has already left, so retry as a plain join.
             if case .coordination(.member(.notFound)) = rejection { joiningNodes[index].replaces = nil }
-            // Another node has joined under this name.
+            // Give up, because another node has already joined under this name.
             if case .coordination(.member(.exists)) = rejection { return true }
         }
         queue.add(.joinRequest(Int32(index)), at: time + 300_000_000)
@@ -181,7 +183,7 @@ extension Simulation {
         node.fetching = nil
         let directory = source.settings.dataDirectory + "/checkpoints"
         let store = CheckpointStore(disk: source.disk.fork(), directory: directory)
-        // A damaged backup is detected, and another one is requested.
+        // If the backup is damaged, loading it fails and another one is requested.
         if let (keyspace, header) = try? store.load(position, limits: source.settings.storeLimits),
             let members = try? Configuration(decoding: header.configuration)
         {
@@ -190,7 +192,8 @@ extension Simulation {
         retry(after: node.random.logUniform(.milliseconds(1), .seconds(2)))
     }
 
-    /// Chooses a reachable member that knows that the joining node was admitted.
+    /// Chooses the member to fetch the backup from: one that is reachable and knows that the joining node was
+    /// admitted.
     private func chooseSource(for node: SimulatedNode) -> BackupFetch? {
         let sources = nodes.filter { other in
             other.state == .running && !other.isRemoved && isConnected(node, other)

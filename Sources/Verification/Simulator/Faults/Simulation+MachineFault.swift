@@ -1,5 +1,5 @@
-// V8: a fault on one machine must not affect the others. After the cluster has recovered, one machine gets a
-// fault while clients write through the others.
+// Checks that a fault on one machine does not affect the others (invariant V8). After the cluster has
+// recovered, one machine gets a fault while clients write through the other nodes.
 
 import Primitives
 import Store
@@ -39,7 +39,7 @@ struct ActiveMachineFault {
         /// The operation in flight.
         var operation: Int?
         var sentAt: Int64
-        /// The time of the last expected response.
+        /// When this writer last got an acceptable response.
         var servedAt: Int64
         var count = 0
     }
@@ -78,7 +78,7 @@ extension Simulation {
         case .fullDisk: node.disk.capacity = node.disk.usedBytes
         case .hangingDisk: node.diskStallsUntil = time + Self.machineFaultDuration
         case .thinLine: network.limitBandwidth(of: victim, to: 125_000)
-        // Negative, so that deletions cannot free enough memory either.
+        // Set the limit 1 GiB below current usage, so that deleting keys can't free enough memory.
         case .noMemory: limitMemory(of: node, toMore: -1 << 30)
         }
     }

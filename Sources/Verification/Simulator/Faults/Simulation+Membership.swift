@@ -11,7 +11,8 @@ extension Simulation {
     /// Whether this run has membership changes.
     var changesMembers: Bool { plan.joiningCount > 0 }
 
-    /// The node with the highest applied index. A node that is down counts with its last state.
+    /// The node with the highest applied index. For a node that is down, its state at the time of the crash
+    /// is used.
     var mostAdvancedNode: SimulatedNode? {
         var (found, best): (SimulatedNode?, LogIndex?) = (nil, nil)
         for node in nodes {
@@ -38,7 +39,8 @@ extension Simulation {
         guard phase == .safety else { return }
         let planned = plan.members[index]
         guard let committedMembers else {
-            // Record the initial members first, as the first leader does in production.
+            // The replicated member list is still empty. Write the initial members to it first, as the first
+            // leader does in production.
             let initialMembers = nodes.prefix(plan.nodeCount).map {
                 ClusterMember(id: $0.id, name: "n\($0.id)", url: $0.url)
             }
@@ -104,8 +106,8 @@ extension Simulation {
             arrives: .milliseconds(1), clientTimeout: .seconds(5))
     }
 
-    /// Returns the node that a client reaches when it addresses this index. If that machine has not joined
-    /// yet or is gone, returns another node.
+    /// Returns the node that receives a client request addressed to node `index`: that node itself, or
+    /// another one if it has not joined yet or is gone.
     func address(of index: Int) -> Int {
         let index = index % nodes.count
         guard changesMembers, !nodes[index].exists else { return index }
@@ -113,8 +115,8 @@ extension Simulation {
         return others.isEmpty ? index : others[index % others.count].index
     }
 
-    /// Injects a response from another cluster's process at a member's address. That process is a leader with
-    /// a later term.
+    /// Simulates a node of another cluster running at a member's address, by injecting a response from it.
+    /// The foreign node is a leader with a later term.
     private func injectForeignResponse(in name: String, _ committedMembers: ClusterMembers, at index: Int) {
         let node = nodes[address(of: index)]
         guard let peer = committedMembers.member(named: name)?.id, peer != node.id, node.state == .running,

@@ -6,7 +6,7 @@ import Replication
 import Store
 
 extension Simulation {
-    /// Limits a machine's memory to its current state plus `bytes`; nil removes the limit.
+    /// Limits a machine's memory to the current size of the node's store plus `bytes`; nil removes the limit.
     func limitMemory(of node: SimulatedNode, toMore bytes: Int?) {
         guard bytes != nil || node.memory != nil else { return }
         node.memory = bytes.map { node.stateBytes + $0 }
@@ -21,7 +21,7 @@ extension Simulation {
     }
 
     /// Tries to start a stopped node with another node's disk. The start must fail, because the node could
-    /// otherwise vote twice (I63).
+    /// otherwise vote twice in one term (invariant I63).
     func start(_ node: SimulatedNode, withDiskOf other: SimulatedNode) {
         guard node !== other, other.hasStartedBefore, !other.hasDiskDamage else { return }
         let disk = SimulatedDisk(seed: 0)

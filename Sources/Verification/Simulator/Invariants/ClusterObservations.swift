@@ -1,5 +1,5 @@
-// The state of an omniscient observer: each node's memory and disk, all entries, the committed log and the
-// resulting store. Changes are published as events.
+// An omniscient observer's view of the simulation: each node's memory and disk, all log entries, the
+// committed log and the resulting store. Changes are published as events.
 
 import Consensus
 import NodeCore
@@ -126,8 +126,8 @@ extension ClusterObservations {
         if let position = persist.resetTo {
             change.resetTo = position
             pending.resetTo = position
-            // The checksum is unknown if the position is not committed. Use 0, because the snapshot
-            // invariants report that violation.
+            // Look up the log's checksum at the reset position. If that position is not committed, use 0; the
+            // snapshot invariants report that violation.
             pending.resetChain = committedLog.chain(at: position.index) ?? 0
             node.memory = LogGhost(after: position, chain: pending.resetChain)
             node.configurations.removeAll()
@@ -249,9 +249,8 @@ extension ClusterObservations {
         try emit(.died, .died(node.index, death))
     }
 
-    /// Records a node's start. `log` is the log that the node recovered from disk, or nil if the recovered
-    /// log has entries that were never written. When the event is emitted, `node.disk` and `node.pending`
-    /// still describe the previous process.
+    /// Records a node's start. `log` is the log recovered from disk, or nil if it has entries that were never
+    /// written. Listeners of the start event still see the previous process's `node.disk` and `node.pending`.
     func recordStart(_ node: NodeGhost, _ state: NodeState, log: LogGhost?) throws(Violation) {
         node.isAlive = true
         node.isPaused = false
@@ -278,8 +277,8 @@ extension ClusterObservations {
         }
         node.disk.record(state.term, state.vote, state.commit)
         node.disk.log = log
-        // Any checkpoint newer than the recovered one was damaged, so forget it. The recovered one may not be
-        // recorded yet, if it became durable just before the crash.
+        // Forget checkpoints newer than the recovered one, because they must have been damaged. Add the
+        // recovered one if it is missing: it may have become durable just before the crash.
         node.disk.checkpoints.removeAll { $0.index > state.checkpoint }
         if state.checkpoint > node.disk.checkpointed {
             let term = committedLog.term(at: state.checkpoint) ?? .zero

@@ -1,8 +1,8 @@
 import Consensus
 import Primitives
 
-/// Every entry that was ever in any node's log, by position. By Log Matching (Raft thesis 3.5), a position
-/// determines the entry's content and the log before it. This is checked whenever an entry is recorded.
+/// Every entry that was ever in any node's log, by index and term. Recording an entry also checks Log
+/// Matching (Raft thesis 3.5): the same index and term imply the same content and the same preceding log.
 struct EntryRegistry: Sendable {
     /// A recorded entry.
     struct RecordedEntry: Sendable {
@@ -68,8 +68,8 @@ struct EntryRegistry: Sendable {
         return .mark(LogGhost.Mark(term: entry.term, chain: chain.value))
     }
 
-    /// Looks up an entry recovered after a restart, whose predecessor has term `previous`. Returns nil if no
-    /// such entry was ever created.
+    /// Returns the term and log checksum of an entry recovered after a restart, whose predecessor has term
+    /// `previous`. Returns nil if no such entry was ever created.
     func recoveredMark(_ position: LogPosition, after previous: Term) -> LogGhost.Mark? {
         guard let (_, chain, previousTerm) = lookUp(position), previousTerm == previous else { return nil }
         return LogGhost.Mark(term: position.term, chain: chain)

@@ -28,10 +28,11 @@ extension Invariant {
     func violation(_ details: String) -> Violation { Violation(invariant: Self.name, details: details) }
 }
 
-/// Returns one instance of every invariant.
+/// Returns one instance of every invariant class.
 ///
-/// I36 (leader leases) is omitted because the feature does not exist. I39 to I41 (leases) are part of I42.
-/// The simulation itself checks I63 and the liveness properties V1 to V4, V6, V8 and V9.
+/// Some invariant numbers have no class. I36 covers leader leases, which Parley does not have. I39 to I41
+/// (leases) are part of I42. The simulation itself checks I63 and the liveness properties V1 to V4, V6, V8
+/// and V9.
 func allInvariants(seed: UInt64) -> [any Invariant] {
     [
         ElectionSafety(), MonotonicTerms(), OneVotePerTerm(), ElectionRestriction(), LeadersDontVote(),

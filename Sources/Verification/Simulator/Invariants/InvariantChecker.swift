@@ -7,7 +7,8 @@ import Replication
 import Store
 import Wire
 
-/// Checks all invariants during a simulation, and counts coverage marks.
+/// Checks all invariants during a simulation, and counts coverage marks (noteworthy situations that a run
+/// reached).
 public final class InvariantChecker: Observer {
     /// The number of times that each coverage mark was reached in this run.
     public var marks: CoverageTotals { coverage.counts }
@@ -68,7 +69,8 @@ public final class InvariantChecker: Observer {
     {
         switch what {
         case .turn(let turn):
-            // A disk may have been damaged since its node last used it.
+            // Refresh every node's fault flag, because a disk may have been damaged since its node last used
+            // it.
             for node in observations.nodes {
                 node.hasSilentDiskFault = simulation.nodes[node.index].hasDiskDamage
             }
@@ -205,9 +207,9 @@ extension InvariantChecker {
         }
     }
 
-    /// Returns whether the node dropped this batch of peer messages as a duplicate, according to the
-    /// duplicate counter for that peer. If a duplicate and a new batch arrive from one peer in the same event
-    /// loop iteration, both are treated as new.
+    /// Returns whether the node dropped this batch of peer messages as a duplicate, judging by its duplicate
+    /// counter for that peer. If a duplicate and a new batch arrive from one peer in the same event loop
+    /// iteration, both count as new.
     private func isDuplicate(_ envelope: Envelope, _ turn: Turn, _ simulation: Simulation) -> Bool {
         let peer = Int(envelope.from.rawValue) - 1
         guard peer >= 0, peer < simulation.nodes.count, peer != turn.node else { return false }
@@ -216,8 +218,8 @@ extension InvariantChecker {
         }
         let index = turn.node * simulation.nodes.count + peer
         guard let count, count > duplicates[index] else {
-            // The counter restarts if the connection state for this peer was recreated, so store the current
-            // value.
+            // Store the current count even if it is lower: the counter resets when the node recreates its
+            // connection state for this peer.
             duplicates[index] = count ?? 0
             return false
         }

@@ -14,7 +14,8 @@ final class NodeGhost {
     var isPaused = false
     /// Whether the process was notified of its removal from the cluster.
     var isRemoved = false
-    /// Whether a divergence was injected into the node's state.
+    /// Whether the simulation deliberately corrupted the node's state, so that it differs from the other
+    /// replicas.
     var hasDiverged = false
     /// The number of times that the node has started.
     var incarnation = 0
@@ -37,9 +38,9 @@ final class NodeGhost {
     // The state of the node's disk.
     /// The state reported as durable.
     var disk = DiskGhost()
-    /// The contents of the node's disk before it lost them, or nil once the node may vote again. Until then
-    /// the node's earlier acknowledgements still count, because it cannot help to elect a leader that lacks
-    /// the acknowledged entries.
+    /// The disk's contents before the node lost them; nil once the node may vote again. Until then its
+    /// earlier acknowledgements still count, because a node that does not vote cannot help elect a leader
+    /// without those entries.
     var lost: DiskGhost?
     /// Whether the node has ever lost durable state.
     var hasLostState = false
@@ -53,7 +54,8 @@ final class NodeGhost {
         id = NodeID(UInt64(index) + 1)
     }
 
-    /// Returns whether the node counts as holding the log up to `index`.
+    /// Returns whether the node has durably stored the log `other` up to `index`, either on its disk or on a
+    /// lost disk that still counts.
     func holds(_ index: LogIndex, of other: LogGhost) -> Bool {
         disk.holds(index, of: other) || lost?.holds(index, of: other) ?? false
     }

@@ -69,8 +69,8 @@ struct NodeState: Sendable {
     }
 }
 
-/// Store counters that almost every operation changes. They are a cheap check that replicas agree at an
-/// index; the store's digest catches the remaining differences.
+/// A few store counters that almost every operation changes. Comparing them is a cheap check that replicas
+/// agree at an index; the full digest of the store catches other differences.
 struct Fingerprint: Sendable, Equatable {
     var term = Term.zero
     var revision = Revision(1)

@@ -6,8 +6,8 @@ import Wire
 
 /// An event on one node, identified by its 0-based index, or in the whole cluster.
 ///
-/// A turn is one iteration of a node's event loop. It emits its inputs first, in order, then changes to the
-/// log, term and state, then its outputs, and finally ``turnEnded(_:)``.
+/// Each iteration of a node's event loop (a "turn") emits events in this order: its inputs, changes to the
+/// log, term and state, its outputs, and finally ``turnEnded(_:)``.
 enum SimulationEvent {
     // Process lifecycle.
     /// The node recovered from its disk. `now` is the new process's state and `before` is the old one's.
@@ -51,7 +51,7 @@ enum SimulationEvent {
     case sent(Int, Message)
     /// The node sent a peer message that is not a Raft message.
     case sentPeerMessage(Int, PeerMessage, to: NodeID)
-    /// An effect for clients or operators.
+    /// The node produced an output for clients or operators, such as a response.
     case client(Int, ReplicaEffect)
     /// The node produced an effect that is not a message, a client effect or a disk write.
     case effect(Int, NodeEffect)

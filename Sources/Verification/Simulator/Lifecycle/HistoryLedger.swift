@@ -2,7 +2,8 @@ import Primitives
 import Store
 
 /// The ghost state (facts that only the checker knows) of the `lifecycle` profile, and its safety invariants
-/// H1 to H4 and N1 to N3. A history is the log that begins with one bootstrap or restore of the cluster.
+/// H1 to H4 and N1 to N3. Each bootstrap or restore of the cluster begins a separate log history, which has
+/// its own random history ID.
 struct HistoryLedger {
     /// The kinds of numbers that are issued to clients. Numbers must be unique within each kind.
     enum NumberKind { case revision, fencingToken, lease, task, claim, message, receipt }
@@ -24,12 +25,14 @@ struct HistoryLedger {
     private var stamps: [HistoryID: HistoryStamp] = [:]
     private var digestAt: [EntryKey: UInt64] = [:]
     private var digestAfterCommand: [UInt64: (digest: UInt64, stamp: HistoryStamp)] = [:]
-    /// Maps the origin of each restored state to the bootstrapped history from which that state descends.
+    /// Maps the digest of each restored state (`origin`) to the history ID of the originally bootstrapped
+    /// cluster that the state descends from.
     private var lineages: [UInt64: HistoryID] = [:]
     private var issued: [Number: HistoryStamp] = [:]
     private var greatestToken: [HistoryID: UInt64] = [:]
-    /// For each history id, the greatest fencing token that its bootstrap and all restores of it had issued
-    /// when the id was first proposed.
+    /// For each history ID (the random identity of a bootstrap or restore), the greatest fencing token that
+    /// the cluster had issued, across all restores, before that ID was proposed. Tokens issued under the ID
+    /// must be greater.
     private var tokenFloor: [HistoryID: UInt64] = [:]
     private var acknowledged: [HistoryID: Revision] = [:]
 
@@ -41,15 +44,16 @@ struct HistoryLedger {
         if let origin = restored.origin { lineages[origin] = lineage(of: backup) }
     }
 
-    /// Records that a node whose state has `stamp` has appended an entry that proposes `id` as the id of its
-    /// history.
+    /// Records that a node has appended a log entry that proposes `id` as the history ID (the cluster's
+    /// random identity). `stamp` identifies the bootstrap or restore that the node's state comes from.
     mutating func recordProposal(of id: HistoryID, in stamp: HistoryStamp) {
         guard tokenFloor[id] == nil else { return }
         tokenFloor[id] = lineage(of: stamp).flatMap { greatestToken[$0] } ?? 0
     }
 
-    /// Checks a node's state against invariants H1 to H3. `command` is the hash of the last applied entry, if
-    /// that entry is a command. `earlier` is the history stamp that the same data directory had before.
+    /// Checks that a node's state agrees with other nodes of the same bootstrap or restore, which `stamp`
+    /// identifies (invariants H1 to H3). `command` is the hash of the last applied entry, if it is a command.
+    /// `earlier` is the data directory's previous stamp.
     mutating func checkState(
         _ stamp: HistoryStamp, at index: LogIndex, digest: UInt64, command: UInt64?, earlier: HistoryStamp,
         of node: String
@@ -67,8 +71,8 @@ struct HistoryLedger {
             }
             digestAfterCommand[command] = (digest, stamp)
         }
-        // After a restart a node may replay fewer entries than it had applied, so its stamp can temporarily
-        // lack the history id.
+        // A missing history ID (the cluster's random identity) does not count as a change: a restarted node
+        // may not yet have reapplied the entry that assigns it.
         let isSame =
             stamp.origin == earlier.origin && (earlier.id == nil || (stamp.id ?? earlier.id) == earlier.id)
         guard isSame || earlier == HistoryStamp() else {
@@ -87,7 +91,8 @@ struct HistoryLedger {
         return nil
     }
 
-    /// Checks a number that a node of the history `stamp` has returned to a client.
+    /// Checks that a number returned to a client, such as a revision or fencing token, is unique and in range
+    /// (invariants N1 to N3). `stamp` identifies the bootstrap or restore of the node that issued it.
     mutating func checkNumber(_ value: UInt64, _ kind: NumberKind, in stamp: HistoryStamp) -> Violation? {
         func violation(_ invariant: String, _ text: String) -> Violation {
             Violation(
@@ -95,8 +100,8 @@ struct HistoryLedger {
             )
         }
         guard value < 1 << 53 else { return violation("N3", "is not below 2^53") }
-        // A bootstrapped cluster has no backups until it has a history id, so no restore can reissue the
-        // numbers that it issued before then.
+        // Skip numbers issued before the cluster got its history ID (its random identity). No backup exists
+        // that early, so no restore can reissue them.
         guard let lineage = lineage(of: stamp) else { return nil }
         if let first = issued.updateValue(stamp, forKey: Number(lineage: lineage, kind: kind, value: value)) {
             return violation("N1", "was already issued in history \(first)")
@@ -112,7 +117,8 @@ struct HistoryLedger {
             "N2", "is not greater than fencing token \(floor), which was issued before the restore")
     }
 
-    /// The newest revision that a client has been given in a history.
+    /// Returns the newest revision acknowledged to a client by the cluster with the history ID (random
+    /// identity) in `stamp`.
     func acknowledgedRevision(in stamp: HistoryStamp) -> Revision {
         stamp.id.flatMap { acknowledged[$0] } ?? .zero
     }

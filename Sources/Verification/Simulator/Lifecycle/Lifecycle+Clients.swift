@@ -102,7 +102,8 @@ extension LifecycleSimulation {
         case .put(let put): return [(.revision, put.revision.rawValue)]
         case .coordinated(.lock(.granted(let grant))): return [(.fencingToken, grant.token)]
         case .coordinated(.lease(.granted(let lease))):
-            // An id that can't be parsed violates N3.
+            // Map an unparsable lease id to `.max`, so that it fails the check that issued numbers are below
+            // 2^53 (invariant N3).
             return [(.lease, UInt64(lease.id.dropFirst(2), radix: 36) ?? .max)]
         case .coordinated(.task(.added(let id, _, _))): return [(.task, id.number)]
         case .coordinated(.task(.claimed(let tasks))): return tasks.map { (.claim, $0.token) }

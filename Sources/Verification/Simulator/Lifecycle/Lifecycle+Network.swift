@@ -11,7 +11,7 @@ import Wire
 struct LifecycleNetwork {
     var lossPerMillion = 0
     var maxDelay = Instant.TimeAmount.milliseconds(1)
-    /// The machines on one side of the partition, as bits.
+    /// A bit mask of the machines on one side of the network partition.
     var partition = 0
 
     func connects(_ a: LifecycleMachine, _ b: LifecycleMachine) -> Bool {
@@ -96,7 +96,7 @@ extension LifecycleSimulation {
         return envelope
     }
 
-    // MARK: Batches
+    // MARK: Batches of peer messages
 
     func post(_ envelope: Envelope, from sender: NodeProcess) {
         let (bytes, peer, batch) = (envelope.encode(), envelope.to, envelope.batch)

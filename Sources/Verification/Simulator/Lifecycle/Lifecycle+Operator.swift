@@ -12,8 +12,8 @@ extension LifecycleSimulation {
         after(random.logUniform(.milliseconds(300), .seconds(4))) { self.operate(steps: steps - 1) }
         if backups.isEmpty || random.happens(300_000) { takeBackup() }
         if random.happens(300_000) { injectFault() }
-        // A data directory without a history id looks like one from an older release, and any cluster accepts
-        // such a directory.
+        // Skip operator actions while any data directory lacks a history ID (the cluster's random identity).
+        // Such a directory looks like one from an older release, so any cluster would accept it.
         guard !machines.contains(where: \.directory.isAnonymous) else { return }
         let machine = random.pick(machines.filter(\.isInUse))
         switch random.below(16) {
@@ -55,7 +55,8 @@ extension LifecycleSimulation {
         machine.directory = SimulatedDataDirectory(seed: random.next())
     }
 
-    /// Follows the advice that a node gives when it is out of service or was removed.
+    /// Simulates the operator following the repair advice that a node prints when it is out of service or was
+    /// removed.
     func applyRemedy(_ machine: LifecycleMachine) {
         record(.remedy, machine)
         moveDirectoryAside(machine)
@@ -88,8 +89,9 @@ extension LifecycleSimulation {
     }
 
     private func putBackOldDirectory(_ machine: LifecycleMachine) {
-        // A node whose data directory has no history id yet may have voted or acknowledged entries in the
-        // history of the old directory.
+        // Only swap in a directory from a cluster with a different history ID (random identity). If the
+        // current directory has no ID yet, both may belong to the same cluster, and the swap would lose votes
+        // or acknowledged entries.
         guard let current = machine.directory.stamp.id,
             let old = machine.oldDirectories.last(where: { $0.stamp.id != current })
         else { return }
@@ -130,9 +132,9 @@ extension LifecycleSimulation {
         interruptedRestore = random.happens(300_000) ? chosen : nil
     }
 
-    /// Called when a node has written the entry with the id of a restored history. In some runs the node
-    /// crashes before it knows that the entry is committed, and the operator may repeat the restore on the
-    /// other initial members.
+    /// Called when a node has written the log entry that assigns a restored cluster its new history ID
+    /// (random identity). In some runs, crashes the node before it learns that the entry is committed, and
+    /// may then repeat the restore on the other initial members.
     func interruptRestore(at process: NodeProcess) {
         guard !isHealed, let backup = interruptedRestore else { return }
         interruptedRestore = nil
@@ -146,7 +148,8 @@ extension LifecycleSimulation {
         }
     }
 
-    /// Simulates an operator mistake: one founder is skipped, gets a different backup, or is restored late.
+    /// Simulates an operator mistake during a restore: one initial member is skipped, gets a different
+    /// backup, or is restored late.
     private func mishandle(_ machine: LifecycleMachine, inRestoreOf backup: Int) {
         switch random.below(3) {
         case 0: keepOldNode(machine)
@@ -167,7 +170,7 @@ extension LifecycleSimulation {
         start(machine, after: drawDowntime())
     }
 
-    /// Runs `parley restore` on a founder, and starts it.
+    /// Runs `parley restore` on one of the initial members, and starts it.
     func restoreMember(_ machine: LifecycleMachine, from backup: Int) {
         moveDirectoryAside(machine)
         backups[backup].wasRestored = true

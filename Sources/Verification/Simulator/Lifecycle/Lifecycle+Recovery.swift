@@ -1,5 +1,6 @@
-// The end of a run, with the liveness invariants: the network heals, the nodes detect conflicting histories,
-// and the operator follows their advice until one cluster serves on all machines.
+// The end of a run, which checks the liveness invariants. The network heals, nodes detect peers from a
+// different bootstrap or restore, and the operator follows the nodes' advice until one cluster serves on all
+// machines.
 
 import Consensus
 import NodeCore
@@ -11,7 +12,8 @@ extension LifecycleSimulation {
     func heal() {
         trace("the network heals")
         (isHealed, network.partition, network.lossPerMillion) = (true, 0, 0)
-        // A newly bootstrapped cluster gets its history id only while all initial members are running.
+        // Start all initial members if the cluster has no history ID (its random identity) yet, because that
+        // ID is assigned only while all of them are running.
         let needsFounders = machines.contains(where: \.directory.isAnonymous)
         for machine in machines where machine.isInUse || (needsFounders && machine.index < founders.count) {
             start(machine)
@@ -28,16 +30,19 @@ extension LifecycleSimulation {
         after(.milliseconds(250)) { self.wait(until: check, tries: tries - 1, then: next) }
     }
 
-    /// The process that runs as the given member at that member's address.
+    /// Returns the process that is running as member `id` at the address that `process` has for that member,
+    /// if there is one.
     private func member(_ id: NodeID, of process: NodeProcess) -> NodeProcess? {
         let found = id == process.id ? process : address(of: id, for: process)?.process
         return found?.id == id ? found : nil
     }
 
-    /// Whether the node has the newest log of its history, and a quorum of its voters can vote for it.
+    /// Whether the node could be elected: it has the most up-to-date log among the nodes from the same
+    /// bootstrap or restore, and a quorum of voters can vote for it.
     private func hasHealthyMajority(_ process: NodeProcess) -> Bool {
         let (raft, stamp) = (process.node.replica.raft, process.stamp)
-        // A newly restored node does not vote for a candidate that may be left over from an earlier restore.
+        // Whether a node was restored and has no log entries beyond the restored state. Such a node votes
+        // only for candidates in the same condition, because others may be left over from an earlier restore.
         func isJustRestored(_ other: NodeProcess) -> Bool {
             other.stamp.isPendingRestore
                 && other.node.replica.raft.lastIndex == other.node.replica.keyspace.appliedIndex
@@ -46,7 +51,8 @@ extension LifecycleSimulation {
             other.stamp == stamp && other.directory.marker == nil && !other.node.isRemoved
                 && !other.node.replica.raft.abstains && isJustRestored(other) == isJustRestored(process)
         }
-        // A restored member waits for a leader if another member of the same restore has a newer log.
+        // Compare logs with all nodes from the same bootstrap or restore. If any of them has a newer log,
+        // this node waits for a leader instead of being elected.
         let relatives = processes.filter {
             stamp.id == nil ? $0.stamp.origin == stamp.origin : $0.stamp == stamp
         }
@@ -105,15 +111,16 @@ extension LifecycleSimulation {
         return nil
     }
 
-    /// Simulates the operator's repair: keeps one cluster history that has a quorum, or begins a new history
-    /// if none has.
+    /// Simulates the operator's repair. Keeps one bootstrapped or restored cluster that still has a quorum,
+    /// and repairs the other machines. If no cluster has a quorum, starts a new one.
     private func repair() {
         let candidates = leaders.filter(hasHealthyMajority)
         if !candidates.isEmpty {
             let kept = random.pick(candidates).stamp
             trace("the operator keeps history \(kept)")
             for machine in machines where machine.isInUse && machine.directory.stamp != kept {
-                // A member of the same restore must catch up without help, unless it reports that it cannot.
+                // Leave a running node alone if it started from the same state and only lacks the history ID
+                // (the cluster's random identity), because it must catch up by itself. Repair all others.
                 let isRelated = machine.directory.stamp == HistoryStamp(origin: kept.origin)
                 if !isRelated || machine.process == nil { applyRemedy(machine) }
             }
@@ -127,7 +134,8 @@ extension LifecycleSimulation {
         wait(until: convergenceViolation, then: corruptReplica)
     }
 
-    /// H7: all machines become voters of one history, while the operator follows the nodes' advice.
+    /// Checks invariant H7: while the operator follows the nodes' advice, all machines become voters in one
+    /// cluster, with the same history ID (random identity).
     private func convergenceViolation() -> Violation? {
         guard let leader = leaders.first else {
             return Violation(invariant: "H7", details: "there is no leader")
@@ -140,7 +148,7 @@ extension LifecycleSimulation {
                 waiting = machine
                 continue
             }
-            // A member that is leaving may still be needed for the quorum.
+            // Act on a removed member only once the other members form a quorum without it.
             let isLeaver =
                 list.hasRemoved(process.id)
                 && leader.node.replica.raft.configuration.quorum.isReached {
@@ -161,7 +169,8 @@ extension LifecycleSimulation {
         }
     }
 
-    /// D2: in some runs a replica's state is corrupted. It must go out of service and then rejoin.
+    /// In some runs, corrupts one replica's state. That replica must go out of service and then rejoin
+    /// (invariant D2).
     private func corruptReplica() {
         guard processes.count > 2, random.happens(300_000) else { return verifyProgress() }
         let victim = random.pick(processes)
@@ -176,7 +185,7 @@ extension LifecycleSimulation {
         wait(until: check) { self.wait(until: self.convergenceViolation, then: self.verifyProgress) }
     }
 
-    /// H7: a write through each node succeeds.
+    /// Checks that a write through each node succeeds (invariant H7).
     private func verifyProgress() {
         var pending = processes
         func check() -> Violation? {

@@ -8,8 +8,9 @@ import Store
 import WAL
 
 extension LifecycleSimulation {
-    /// The cluster id. It is the same for every bootstrap and restore in a run, so that only the history
-    /// stamp tells them apart.
+    /// The cluster id. It is the same for every bootstrap and restore in a run, so that nodes must
+    /// distinguish those by their ``HistoryStamp`` (the random history ID and the digest of the restored
+    /// state).
     static let cluster = ClusterID(0x11fe)
 
     var founderIDs: [NodeID] { founders.map { NodeID(UInt64($0.index + 1)) } }
@@ -49,8 +50,8 @@ extension LifecycleSimulation {
         guard machine.replaces == nil, let member = keyspace.memberList.member(named: machine.name) else {
             return requestAdmission(of: machine, at: source)
         }
-        // An initial member that keeps its original id can start without a checkpoint, because it detects the
-        // lost disk by asking its peers.
+        // An initial member that keeps its original id can start with an empty directory. It learns from its
+        // peers that it has lost its disk.
         if founders.count > 1, founderIDs.contains(member.id) { return launch(machine) }
         let isNew = member.id == admitted
         record(isNew ? .join : .rejoinFromCheckpoint, machine)
@@ -69,7 +70,8 @@ extension LifecycleSimulation {
             let member = outcome?.output(ClusterMembers.self)?.member(named: machine.name)
             if member != nil, machine.replaces != nil { self.record(.replacement, machine) }
             machine.replaces = nil
-            // The member id is known to be unused only in the cluster history that issued it.
+            // Treat the assigned member id as unused only if all running nodes come from the same bootstrap
+            // or restore as the node that assigned it. Another cluster may already have used that id.
             let isOneHistory = self.processes.allSatisfy { $0.stamp == history }
             self.retryStart(machine, after: .milliseconds(100), admitted: isOneHistory ? member?.id : nil)
         }

@@ -53,8 +53,8 @@ extension LifecycleSimulation {
         if event == .rejoined { record(.voteRegained, process.machine) }
     }
 
-    /// Makes a leader raise the data format level once all members are up, and then record the initial
-    /// members in the member list.
+    /// Makes a leader propose the setup of a new cluster: first raising the data format level once all
+    /// members are up, then recording the initial members in the member list.
     private func proposeSetup(_ process: NodeProcess) {
         let operation: Store.Operation
         if process.node.replica.keyspace.agreedLevel < .newest {
@@ -88,7 +88,7 @@ extension LifecycleSimulation {
         case .post(let envelope): post(envelope, from: process)
         case .respond(let request, let envelope, _): respond(request, with: envelope, from: process)
         case .fetch(let id, let reference, let source): fetch(id, reference, from: source, for: process)
-        case .cancelFetch: break  // The node ignores the late result.
+        case .cancelFetch: break  // Nothing to cancel: the node ignores the fetch's result when it arrives.
         case .client(let effect): respond(effect, process)
         case .consistency(let effect):
             guard case .hash(let keyspace, let round) = effect else { return }
@@ -146,7 +146,8 @@ extension LifecycleSimulation {
     private func recordEntries(of persist: Persist, _ process: NodeProcess) {
         if persist.resetTo != nil { process.directory.commands = [:] }
         for entry in persist.entries {
-            // Entries without a command are identical in all histories.
+            // Record a hash only for entries that carry a command. Other entries can be identical in
+            // unrelated clusters, so they don't identify a state.
             let command = fnv1a(entry.payload) &+ entry.index.rawValue << 20 &+ entry.term.rawValue
             process.directory.commands[.init(index: entry.index, term: entry.term)] =
                 entry.kind == .command ? command : nil
@@ -178,8 +179,8 @@ extension LifecycleSimulation {
             directory.stamp = stamp
             trace("\(process.summary) now has a history id")
         }
-        // Restoring an older copy of the same history would lose acknowledged data, which the other profiles
-        // test.
+        // Forget old directories with the same history ID (the cluster's random identity). Putting one back
+        // would lose acknowledged data, which other simulator profiles test.
         process.machine.oldDirectories.removeAll { $0.stamp.id == stamp.id }
     }
 

@@ -39,9 +39,11 @@ final class SimulatedDataDirectory {
     let disk: SimulatedDisk
     /// The member that the directory belongs to; nil while the directory is empty.
     var owner: NodeID?
-    /// The out-of-service reason that persists across restarts.
+    /// The reason why the node went out of service, if it did. It is stored in the directory, and so survives
+    /// restarts.
     var marker: OutOfService?
-    /// The most complete history stamp that the state in this directory has had.
+    /// Identifies the bootstrap or restore that this directory's state comes from. It keeps the history ID
+    /// (the cluster's random identity) once the node has learned it.
     var stamp = HistoryStamp()
     /// A hash of each command that was appended to the log in this directory.
     var commands: [EntryKey: UInt64] = [:]
@@ -55,8 +57,8 @@ final class SimulatedDataDirectory {
 
     init(seed: UInt64) { disk = SimulatedDisk(seed: seed, directories: ["/data"]) }
 
-    /// Whether the directory holds the first entries of a newly bootstrapped cluster, but no history id that
-    /// identifies the bootstrap.
+    /// Whether the directory holds log entries of a newly bootstrapped cluster, but not yet its history ID
+    /// (the cluster's random identity).
     var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
 }
 
@@ -81,7 +83,8 @@ final class NodeProcess {
     /// Whether the node's state was corrupted on purpose.
     var isCorrupted = false
     var wakeAt = Instant.never
-    /// The earliest time at which the node may next propose the format level or the member list.
+    /// The earliest time at which the node may next propose a setup write: raising the data format level, or
+    /// recording the initial members.
     var proposesAt = Instant.zero
     /// The machine of each peer that has contacted this node.
     var peerMachines: [NodeID: Int] = [:]
@@ -91,7 +94,8 @@ final class NodeProcess {
     var writes: [UInt64: (Outcome?) -> Void] = [:]
     /// For each read, the revision that was acknowledged before it began.
     var reads: [UInt64: Revision] = [:]
-    /// The node's applied index and service state after its last event loop iteration.
+    /// The node's applied index, and its reason for being out of service (if any), as of its last event loop
+    /// iteration.
     var checkedIndex = LogIndex.zero
     var outOfService: OutOfService?
 

@@ -1,8 +1,8 @@
 public import Primitives
 
 /// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks
-/// and restores. Each bootstrap or restore begins a separate log (a history), so several histories exist at
-/// once under one cluster id.
+/// and restores. Each bootstrap or restore begins a separate log history, so several unrelated Raft logs can
+/// exist at once under one cluster id.
 ///
 /// ``Simulation`` can't do this, because its checkers assume a single log.
 public final class LifecycleSimulation {
@@ -14,8 +14,8 @@ public final class LifecycleSimulation {
         public let at: Instant
         /// A checksum of the run. Two runs of the same seed have the same checksum.
         public let hash: TraceHash
-        /// The run's statistics. Their fault counts hold the number of times that each ``LifecycleSituation``
-        /// occurred.
+        /// The run's statistics. In this profile, `faults` holds the number of times that each
+        /// ``LifecycleSituation`` occurred.
         public let statistics: Statistics
     }
 
@@ -26,12 +26,12 @@ public final class LifecycleSimulation {
     var ledger = HistoryLedger()
     var network = LifecycleNetwork()
     var backups: [LifecycleBackup] = []
-    /// The backup of the restore in progress, if that restore will be interrupted.
+    /// If the restore in progress is to be interrupted by a crash, the index of its backup in `backups`.
     var interruptedRestore: Int?
     var isOver = false
     /// Whether the operator has stopped causing faults.
     var isHealed = false
-    /// The error of all wall clocks, in milliseconds.
+    /// The offset from true time that all machines' wall clocks share, in milliseconds.
     var clockError: Int64 = 0
     var lastToken: UInt64 = 0
 

@@ -9,7 +9,7 @@ public enum LifecycleSituation: String, Sendable, CaseIterable {
         restoredHistoryServes
     case foreignHistory, claimedByOtherHistory, backInService, corruption, remedy, disasterRecovery
 
-    /// The number of runs in which every situation must occur.
+    /// The minimum number of runs after which every situation is expected to have occurred at least once.
     public static let runsForCoverage = 500
 
     /// The situations that never occurred; none if there were too few runs to expect all.

@@ -110,7 +110,7 @@ extension ModelChecker.Explorer {
         let ghost = world.ghost
         let member = world.members[action.node]
         let summary = summaries[Int(member)]
-        // The step itself may have used the last allowed fault.
+        // Skip the variants that add a fault if the step itself has used up the fault budget.
         guard change.ghost.faults < bounds.faults else { return true }
         if ghost.spent(.slowPersists) < bounds.slowPersists, !summary.isPending || action.kind == .persisted,
             outcome(member, action).hasWritten

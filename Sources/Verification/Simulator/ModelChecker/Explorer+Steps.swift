@@ -77,8 +77,8 @@ extension ModelChecker.Explorer {
         let arriving = index.map { world.network.flights[$0] }
         collectSends(world, arriving, isDuplicated: isDuplicated, outcome)
         if outcome.member == old && change.added.isEmpty && outcome.responses < 0 {
-            // Delivering a message that changes nothing matters only if another step was waiting for that
-            // delivery. Otherwise it is equivalent to losing the message.
+            // A delivery that changes nothing matters only if it unblocks another step, such as a message
+            // queued behind it. Otherwise it is equivalent to losing the message.
             guard let index, index < world.network.queued, !change.removed.isEmpty,
                 bounds.haste != nil || world.network.isAwaited(index)
             else { return false }
@@ -180,8 +180,8 @@ extension ModelChecker.Explorer {
         ghost.isIsolated(flight.sender) != ghost.isIsolated(flight.receiver)
     }
 
-    /// Removes in-flight messages that can no longer affect the node. Returns false if the step duplicated
-    /// one of the removed messages.
+    /// Removes in-flight messages that can no longer affect the node. Returns false if the step's duplicated
+    /// message is among them, which makes the duplication pointless.
     private mutating func collectObsolete(
         _ world: ModelChecker.World, _ arriving: ModelChecker.InFlightMessage?, isDuplicated: Bool
     ) -> Bool {
@@ -213,7 +213,7 @@ extension ModelChecker.Explorer {
         )
     }
 
-    /// Updates the ghost state.
+    /// Updates the ghost state (facts recorded only for the invariants) after a step.
     private mutating func updateGhost(_ action: ModelChecker.Action, _ outcome: ModelChecker.Outcome) {
         let node = action.node
         if action.kind == .crash { change.ghost.closeReads(of: node) }
@@ -275,7 +275,8 @@ extension ModelChecker.Explorer {
         world.network.remove(flight)
     }
 
-    /// Returns the canonical digest of a state: the minimum over all node permutations.
+    /// Returns a state's digest, taking the minimum over all permutations of node ids so that symmetric
+    /// states get the same digest.
     mutating func digest(of world: ModelChecker.World) -> StateDigest {
         prepareOrder(of: world.network)
         var minimum = StateDigest(high: .max, low: .max)
@@ -322,8 +323,8 @@ extension ModelChecker.Explorer {
         }
     }
 
-    /// Computes the digest terms for message order: one for each message queued behind another, and one for
-    /// each delayed message.
+    /// Computes the parts of the state digest that encode message order: one for each message queued behind
+    /// another, and one for each delayed message.
     private mutating func prepareOrder(of network: ModelChecker.Network) {
         guard bounds.order != .any else { return }
         for half in order.indices { order[half] = 0 }

@@ -2,10 +2,11 @@ import Consensus
 import Primitives
 
 extension ModelChecker {
-    /// The breadth-first search. States are numbered in discovery order. Only each state's digest, parent and
-    /// action are stored: 24 bytes plus hash table overhead. A state is rebuilt by replaying the actions that
-    /// led to it. Consecutive states share most of that path, because states at one depth are ordered by
-    /// parent, so rebuilding costs little more than one step per state.
+    /// The breadth-first search. States are numbered in discovery order, and only each state's digest, parent
+    /// and action are stored (24 bytes plus hash table overhead).
+    ///
+    /// A state is rebuilt by replaying the actions that led to it. Consecutive states share most of that
+    /// path, so rebuilding costs about one step per state.
     struct Explorer: ~Copyable {
         let bounds: Bounds
         /// The node permutations used for symmetry reduction, starting with the identity.
@@ -20,7 +21,7 @@ extension ModelChecker {
         /// Each state's parent, and the action that led from it.
         private(set) var parents: [UInt32] = []
         private(set) var actions: [UInt32] = []
-        /// The setup steps before the initial state, if any.
+        /// The setup steps that produced the initial state, such as electing a leader.
         private(set) var prelude: [Action] = []
         /// The states on the path from the initial state to the one being expanded.
         private var path: [(state: Int, world: World)] = []

@@ -6,7 +6,8 @@ extension ModelChecker {
             case deliver, timeout, propose, read, transfer, persisted, crash, checkpoint, fetched, unreachable
             case delay, shorten, isolate, rejoin
 
-            /// Whether a node can take this action spontaneously.
+            /// Whether a node can take this action on its own, such as a timeout, without receiving a
+            /// message.
             var isSpontaneous: Bool {
                 switch self {
                 case .deliver, .persisted, .fetched, .delay, .shorten, .isolate, .rejoin: false

@@ -1,7 +1,7 @@
 import Consensus
 
 extension ModelChecker {
-    /// The ghost state: the facts about earlier steps that the invariants need, and how much of each bound
+    /// The ghost state: facts about earlier steps that only the invariants need, and how much of each bound
     /// has been used. It is part of the global state.
     struct Ghost: Equatable {
         /// The quantities that the bounds limit.
@@ -26,8 +26,8 @@ extension ModelChecker {
         private var leaders: UInt64 = 0
         /// How much of each `Budget` has been used, in four bits each.
         private var spent: UInt64 = 0
-        /// Eight bits per pending read: its 1-based node (3 bits) and the committed log's length when it
-        /// began (5 bits).
+        /// Eight bits per pending read: the 1-based id of its node (3 bits), and the committed log's length
+        /// when the read began (5 bits).
         private var reads: UInt64 = 0
 
         /// One bit per node, set if the node is on the far side of the partition.
@@ -89,7 +89,8 @@ extension ModelChecker.Ghost {
 // MARK: Digest
 
 extension ModelChecker.Ghost {
-    /// Stores the digest under each permutation in `digests`, as pairs of 64-bit halves.
+    /// Computes the ghost state's digest under each permutation of node ids, and stores each in `digests` as
+    /// two 64-bit halves.
     func digests(_ nodes: Int, under names: [UInt64], into digests: inout [UInt64]) {
         var common = StateHasher()
         common.feed(UInt64(truncatingIfNeeded: committedLog.bits))
@@ -104,8 +105,8 @@ extension ModelChecker.Ghost {
             digests.append(shared.high)
             digests.append(shared.low)
         }
-        // Add each node's ghost state to each permutation's digest, under the id that the permutation gives
-        // the node.
+        // Mix each node's ghost state into the digest of each permutation of node ids, using the node's
+        // permuted id.
         for node in 0..<nodes {
             let (history, open) = digestWords(of: node)
             if history == 0 && open == 0 { continue }
@@ -124,8 +125,8 @@ extension ModelChecker.Ghost {
         }
     }
 
-    /// Returns two 64-bit words for a node. The first holds the terms that it led and its side of the
-    /// partition; the second holds its pending reads.
+    /// Packs a node's ghost state into two 64-bit words. The first holds the terms in which the node was
+    /// leader and its side of the partition; the second holds its pending reads.
     private func digestWords(of node: Int) -> (UInt64, UInt64) {
         var history: UInt64 = isIsolated(node) ? 1 : 0
         for term in 1..<16 where leader(of: term) == node + 1 { history |= 1 << UInt64(term) }

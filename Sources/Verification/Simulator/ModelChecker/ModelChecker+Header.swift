@@ -35,17 +35,16 @@ extension ModelChecker {
             self.hasEntries = hasEntries
         }
 
-        /// Returns whether the message can never affect its receiver again. That is so if the receiver has
-        /// durably moved past the message's term or request, because not even a crash can then make the
-        /// message relevant.
+        /// Returns whether the message can never affect its receiver again, even after a crash. That is the
+        /// case once the receiver has durably moved past the message's term or request.
         func isObsolete(for node: Summary) -> Bool {
             switch kind {
             case .other: false
             case .preVoteRejection, .readResponse: term < node.durableTerm
             case .preVoteGrant: term <= node.durableTerm
             case .vote, .report:
-                // In the same term, a candidate still counts votes and a leader still counts
-                // acknowledgements.
+                // A response from the current term is obsolete only if the node no longer counts it:
+                // candidates count votes, and leaders count acknowledgements.
                 term < node.durableTerm
                     || (term == node.durableTerm && term == node.term && !mayCount(node.role))
             }

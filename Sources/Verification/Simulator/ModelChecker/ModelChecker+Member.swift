@@ -30,8 +30,8 @@ extension ModelChecker {
         /// How long a node must go without hearing from its leader before it grants votes.
         static let silence = Instant.TimeAmount.milliseconds(11)
 
-        /// Returns Raft options with fixed timeouts. Only the relative order of the timeouts matters. A
-        /// leader steps down at the second heartbeat after the last response.
+        /// Returns Raft options with fixed timeouts, of which only the relative order matters. With them, a
+        /// leader steps down after two heartbeats without a response.
         static func options(_ id: NodeID, _ bounds: Bounds) -> Raft.Options {
             let single = Instant.TimeAmount(nanoseconds: 1)
             var options = Raft.Options(id: id)
@@ -127,7 +127,8 @@ extension ModelChecker {
         var snapshot: SnapshotReference
         var log = EntryLog()
 
-        /// Discards a log that does not contain the snapshot's position, as `Raft.Restored` requires.
+        /// Prepares the disk for a restart: discards the log if it does not contain the snapshot's position,
+        /// as `Raft.Restored` requires.
         mutating func recover() {
             if log.term(at: snapshot.position.index) != snapshot.position.term {
                 log = EntryLog(base: snapshot.position)

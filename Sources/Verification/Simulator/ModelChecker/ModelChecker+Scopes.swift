@@ -9,9 +9,9 @@ extension ModelChecker {
         public var bounds: Bounds
     }
 
-    /// Presets that complement each other. The first allows everything in any order, so its state space is
-    /// huge and the search stays shallow. The others restrict message order and faults, so they finish or
-    /// reach several elections deep.
+    /// The predefined bounds, which complement each other. The first allows every event in any order, so its
+    /// state space is huge and the search stays shallow. The others restrict message order and faults, so
+    /// that the search finishes or gets through several elections.
     public static let scopes: [Scope] = [
         scope(
             "all",

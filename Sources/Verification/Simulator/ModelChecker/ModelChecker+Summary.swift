@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 extension ModelChecker {
-    /// Up to sixteen entries packed into one integer, one byte each, with the first entry lowest. Each byte
-    /// holds the term in its low five bits and the kind above.
+    /// Up to sixteen log entries packed into one integer, one byte each, starting at the lowest byte. Each
+    /// byte holds the term in its low five bits and the entry's kind in the rest.
     struct PackedLog: Equatable {
         var bits: UInt128 = 0
 
@@ -78,7 +78,8 @@ extension ModelChecker {
             baseTerm = Int(member.written.base.term.rawValue)
             last = Int(member.written.lastIndex.rawValue)
             log = PackedLog(member.written)
-            // After a restart, a checkpoint counts even if the log has not been reset to it yet.
+            // Compute the durable log as a restart would recover it, so that a checkpoint counts even if the
+            // log has not been reset to it yet.
             var recovered = member.disk
             recovered.recover()
             durableBase = Int(max(recovered.log.base.index, recovered.snapshot.position.index).rawValue)

@@ -2,11 +2,11 @@ import Consensus
 import Primitives
 
 extension ModelChecker {
-    /// Interns items, numbering them in order of first appearance and storing their digest under each node
-    /// permutation.
+    /// A table that numbers distinct items in order of first appearance, and stores each item's digest under
+    /// every permutation of node ids.
     struct InternTable<Item> {
         private(set) var items: [Item] = []
-        /// Each item's digest under each permutation, as pairs of 64-bit halves.
+        /// Each item's digest under every permutation of node ids, stored as two 64-bit halves each.
         private(set) var digests: [UInt64] = []
         private var numbers: [StateDigest: UInt32] = [:]
         private let names: [UInt64]
@@ -44,7 +44,7 @@ extension ModelChecker {
     struct Outcome {
         /// The index of the node's resulting state in the table of distinct node states.
         let member: UInt32
-        /// The offset and count of the step's messages in the shared list.
+        /// The offset and count of the messages that the step sends, in the list shared by all outcomes.
         let firstSend: UInt32
         let sendCount: UInt16
         let isOutOfBounds: Bool

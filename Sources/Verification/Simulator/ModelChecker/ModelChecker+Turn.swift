@@ -25,8 +25,8 @@ extension ModelChecker {
         private(set) var responses: [(token: UInt64, index: LogIndex?)] = []
         /// Whether the step submitted a disk write.
         private(set) var hasWritten = false
-        /// Whether a disk write contained data. A write may also be empty and only carry messages to send
-        /// once earlier writes are durable.
+        /// Whether the step's disk write contained data. An empty write only holds back messages until
+        /// earlier writes are durable.
         private(set) var hasWrittenState = false
         private(set) var failure: InvariantFailure?
         private var effects: [Effect] = []

@@ -17,7 +17,7 @@ extension ModelChecker {
 
         /// Inserts a digest. Returns false if it was already present.
         mutating func insert(_ digest: StateDigest) -> Bool {
-            // An all-zero slot is empty.
+            // An all-zero slot means empty, so make sure that the stored digest is never zero.
             let high = digest.high
             let low = digest.low | (digest.high == 0 ? 1 : 0)
             var slot = Int(truncatingIfNeeded: high) & mask

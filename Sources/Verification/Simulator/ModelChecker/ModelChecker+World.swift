@@ -6,8 +6,8 @@ extension ModelChecker {
         var members: [UInt32] = []
         var network: Network
         var ghost = Ghost()
-        /// The digests of nodes and messages under each permutation, as pairs of 64-bit halves. They are
-        /// sums, so a step can update them incrementally.
+        /// The combined digest of all nodes and messages under each permutation of node ids, as two 64-bit
+        /// halves each. It is a sum, so a step can update it incrementally.
         var sums: [UInt64] = []
         /// The digests of the ghost state, laid out like `sums`.
         var ghostSums: [UInt64] = []

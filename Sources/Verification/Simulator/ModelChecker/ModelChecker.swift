@@ -9,8 +9,7 @@
 ///   a message can also arrive and stay in flight as a duplicate.
 /// - A timeout, a proposal, a read, a leadership transfer, an unreachable peer, a checkpoint, or the end of a
 ///   checkpoint fetch.
-/// - A slow persist completes. Other persists become durable before the node's next event. A delay would
-///   affect only what a crash loses and what the node does meanwhile, and slow persists cover both.
+/// - A slow disk write completes. All other writes become durable before the node's next event.
 /// - A node crashes, loses its non-durable state and restarts from its disk. Downtime is equivalent to
 ///   receiving no messages.
 ///
@@ -20,8 +19,8 @@
 ///
 /// Each node has its own clock, which advances in only two cases. A timeout moves it to the node's deadline,
 /// and a late vote request moves it to when the follower no longer trusts its leader. Clocks are never
-/// compared, which covers any drift, pause or delay. Timeout ranges are one nanosecond wide; clocks are
-/// unrelated, so the ranges do not affect which node times out first.
+/// compared, so the search covers any drift, pause or delay. Election timeouts need no randomization, because
+/// any node can time out first.
 ///
 /// # State equivalence
 ///
@@ -33,7 +32,8 @@
 ///
 /// # What is not explored
 ///
-/// - Anything beyond the ``Bounds``, including multi-event turns beyond ``Bounds/sharedTurns``.
+/// - Anything beyond the ``Bounds``, including handling several events before one flush more often than
+///   ``Bounds/sharedTurns`` allows.
 /// - Identical messages in flight to the same node count as one. Delivering both counts as a duplicate.
 /// - Responses for a term that the receiver has durably left, or for a finished election, are dropped after
 ///   checking that they would have no effect.
@@ -74,22 +74,23 @@ public enum ModelChecker {
         public var duplicates = 2
         /// The order in which messages arrive.
         public var order = Order.any
-        /// Delayed messages, which leave their queue and arrive at any time or never.
+        /// The maximum number of delayed messages. A delayed message leaves its FIFO queue and may arrive at
+        /// any time, or never.
         public var delays = 0
         /// The maximum number of append messages that lose their last entry, as when a node sends fewer
         /// entries than its Raft core requested.
         public var shortened = 0
-        /// Nodes that move to the far side of a partition. Messages that would cross it are lost until the
-        /// node rejoins.
+        /// The maximum number of times that a node is partitioned off. Messages that would cross the
+        /// partition are lost until the node rejoins.
         public var partitions = 0
-        /// The maximum number of steps that nodes start on their own, such as timeouts, while messages that
-        /// are not delayed await delivery. Nil means no limit.
+        /// The maximum number of spontaneous steps, such as timeouts, that nodes take while undelayed
+        /// messages are still in flight. Nil means no limit.
         public var haste: Int?
         /// The maximum number of disk writes that do not become durable immediately.
         public var slowPersists = 1
         /// The maximum number of times that a node handles a further event before flushing its output.
         public var sharedTurns = 0
-        /// Peers found unreachable by a leader.
+        /// The maximum number of times that a leader is told that a peer is unreachable.
         public var unreachables = 0
         /// The maximum total number of faults: crashes, duplicates, delays, shortened appends, partitions,
         /// `haste` steps, slow disk writes, `sharedTurns` events and unreachable peers.

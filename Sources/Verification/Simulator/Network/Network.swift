@@ -3,7 +3,8 @@ import Primitives
 /// The links between the nodes, and the messages in flight.
 struct Network {
     let count: Int
-    /// The behaviour of the links. It is reset to the defaults when the faults end.
+    /// The links' background delays and fault rates. They are reset to the defaults when fault injection
+    /// ends.
     var plan: NetworkPlan
     var links: [SimulatedLink] = []
     var requests = RequestTable()
@@ -11,7 +12,8 @@ struct Network {
     var peerStateRequests: [PeerStateRequest] = []
     /// The additional loss rate from planned faults, per million.
     var extraLoss = 0
-    /// The delays after which planned faults duplicate requests.
+    /// One delay for each active fault that duplicates requests: the time between a request and its
+    /// duplicate.
     var duplicateDelays: [Instant.TimeAmount] = []
     /// The additional delay from planned faults.
     var extraDelay = Instant.TimeAmount.zero

@@ -7,9 +7,9 @@ struct SimulatedLink: Sendable {
     var random: SeededRandom
     /// The number of partitions that cut the link.
     var cuts = 0
-    /// The number of faults that clog the link.
+    /// The number of active faults that hold back all messages on the link (clogs).
     var clogs = 0
-    /// The messages held back by a clog, in the order sent.
+    /// The messages held back while the link is clogged, in the order sent.
     var held: [ScheduledEvent] = []
     /// The arrival time of the last message sent, to keep later ones in order.
     var lastArrival: Int64 = 0
@@ -47,7 +47,8 @@ struct SimulatedLink: Sendable {
     }
 }
 
-/// Identifies a peer request in flight. Slots are reused with a new generation.
+/// Identifies a peer request in flight by its slot in the request table. The generation distinguishes
+/// successive requests that use the same slot.
 struct SimulatedRequestID: Sendable, Equatable {
     var slot: Int32
     var generation: Int32
@@ -58,10 +59,11 @@ struct SimulatedRequest {
     var generation: Int32 = 0
     var from = 0
     var to = 0
-    /// The sender's incarnation.
+    /// The start count of the sender's process when it sent the request.
     var incarnation = 0
     var batch: UInt64 = 0
-    /// The time when the request was sent, or when its transfer over a low-bandwidth link ends.
+    /// The time from which the request's timeout is measured: when it was sent or, on a low-bandwidth link,
+    /// when its transfer ends.
     var lastProgressAt: Int64 = 0
     var body: [UInt8] = []
     /// The response body in flight; nil if it has no messages.
@@ -72,14 +74,14 @@ struct SimulatedRequest {
     var isClosed = true
     /// Whether the sender, when its connection breaks, must assume that the request may have arrived.
     var mayHaveArrived = true
-    /// Whether the response rejects the whole batch.
+    /// Whether the response rejects all messages in the request.
     var isRejected = false
     /// Whether the response reports that the sender was removed from the cluster.
     var reportsRemoval = false
-    /// For each copy of the request, the incarnation of the receiver's process that got it; 0 if the copy has
-    /// not arrived.
+    /// For the original request and its duplicate: the incarnation (start count) of the receiver's process
+    /// that got it, or 0 if it has not arrived.
     var receivedBy = (first: 0, second: 0)
-    /// Whether the receiver has responded to each copy.
+    /// Whether the receiver has responded to the original request, and to its duplicate.
     var hasResponded = (first: false, second: false)
 
     var id: SimulatedRequestID { SimulatedRequestID(slot: -1, generation: generation) }

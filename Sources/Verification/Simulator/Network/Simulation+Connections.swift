@@ -8,7 +8,7 @@ extension Simulation {
     func closeConnections(of node: SimulatedNode) {
         for other in nodes.indices where other != node.index {
             let (out, back) = (network.linkIndex(node.index, other), network.linkIndex(other, node.index))
-            // The node no longer waits for its own requests, but they may still arrive.
+            // Close the dead node's outgoing requests on its side only. They may still arrive at the peer.
             for id in pendingRequests(on: out) {
                 network.requests[id].isClosed = true
                 network.requests.release(id)
@@ -48,7 +48,7 @@ extension Simulation {
     func handleDisconnect(_ index: Int, _ incarnation: Int, of peer: Int) {
         let node = nodes[index]
         guard node.isAlive, node.incarnation == incarnation else { return }
-        // The peer may have reconnected meanwhile.
+        // Don't report a disconnection if the peer has reconnected meanwhile.
         guard !network.links[network.linkIndex(peer, index)].isOpenAtReceiver else { return }
         deliver(.event(.peerDisconnected(nodes[peer].id)), to: node)
     }
@@ -71,7 +71,7 @@ extension Simulation {
         }
     }
 
-    /// Delivers the messages that a clog held back, in order.
+    /// Delivers, in order, the messages that were held back while the link was clogged.
     func unclog(_ link: Int) {
         let held = network.links[link].held
         network.links[link].held = []

@@ -100,7 +100,7 @@ extension Simulation {
             if isObserved {
                 emit(.lost(Transmission(from: state.source, to: state.node, number: state.id, kind: .part)))
             }
-            // Half of the losses are detected quickly.
+            // For half of the lost chunks, the fetch fails quickly. For the others it has to time out.
             guard network.links[link].random.coinFlip() else { return }
             return queue.add(
                 .fetchFailed(fetch: Int32(slot), generation: generation, attempt: state.attempt),
@@ -140,8 +140,8 @@ extension Simulation {
         deliver(.event(.fetchFailed(id: state.id)), to: node)
     }
 
-    /// Cancels the fetches of a process that has ended. Those that it was serving fail promptly, unless the
-    /// machine lost power.
+    /// Cancels the snapshot fetches of a process that has ended. Other nodes' fetches from that process fail
+    /// promptly, unless its machine lost power.
     func closeFetches(of node: SimulatedNode) {
         for slot in network.fetches.indices where network.fetches[slot].isOpen {
             let state = network.fetches[slot]

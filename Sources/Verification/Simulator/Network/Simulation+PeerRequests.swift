@@ -2,8 +2,8 @@
 // response can contain messages too.
 //
 // A request times out after two seconds without progress. After a failure to connect, requests to that peer
-// fail immediately for a short time. A request is reported as undelivered only if that is true, but an
-// undelivered request is often reported as uncertain.
+// fail immediately for a short time. A failure reported as "not delivered" is always accurate, but many
+// undelivered requests are reported as "may have arrived".
 
 import NodeCore
 import Primitives
@@ -159,7 +159,7 @@ extension Simulation {
 
     func respond(_ request: PeerRequestID, _ envelope: Envelope, from node: SimulatedNode) {
         let id = SimulatedRequestID(request)
-        // The sender may have given up long ago.
+        // Drop the response if the request is gone, because its sender gave up long ago.
         guard network.requests.contains(id) else { return }
         if request.rawValue & 1 == 0 {
             network.requests[id].hasResponded.first = true
@@ -217,8 +217,8 @@ extension Simulation {
         network.links[link].becomeReachable()
         if post.isRejected {
             if post.reportsRemoval { node.inbox.append(.removed(by: nodes[post.to].id)) }
-            // The peer rejected the whole batch of messages, but a duplicate of the request may have arrived
-            // earlier.
+            // The peer rejected the request. Still report that it may have arrived, because the peer may have
+            // accepted a duplicate of it earlier.
             return deliver(
                 .event(.peerFailed(nodes[post.to].id, batch: post.batch, reached: true)), to: node)
         }
@@ -281,7 +281,8 @@ extension Simulation {
         guard node.isAlive, node.incarnation == incarnation else { return }
         let number = UInt64(UInt32(bitPattern: id.slot)) << 32 | UInt64(id.generation) << 1 | UInt64(copy)
         deliver(.event(.peerRequestClosed(PeerRequestID(number))), to: node)
-        // Sometimes this was the last connection, so the node considers the peer disconnected.
+        // In 30 % of the cases, treat the closed connection as the sender's last one, and report to the
+        // receiver that the sender has disconnected.
         let link = network.linkIndex(post.from, post.to)
         if network.links[link].random.happens(300_000), node.isAlive {
             network.links[link].isOpenAtReceiver = false
@@ -324,7 +325,8 @@ extension Simulation {
 }
 
 extension SimulatedRequestID {
-    /// Decodes the id of a peer request. Its lowest bit identifies the copy.
+    /// Decodes the id of a peer request. The id's lowest bit distinguishes the original request from its
+    /// duplicate.
     fileprivate init(_ request: PeerRequestID) {
         self.init(
             slot: Int32(truncatingIfNeeded: request.rawValue >> 32),

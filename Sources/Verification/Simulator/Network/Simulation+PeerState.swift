@@ -1,5 +1,6 @@
-// The state requests that a starting node sends to its peers, and their replies. Each request always has
-// exactly one scheduled event: its arrival, the arrival of the reply, or its failure.
+// Peer state requests, in which a starting node asks its peers what they last knew of its Raft state, to
+// detect a data loss. Each request always has exactly one scheduled event: its arrival, the arrival of the
+// reply, or its failure.
 
 import NodeCore
 import Primitives

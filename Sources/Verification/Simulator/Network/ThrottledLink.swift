@@ -2,8 +2,8 @@
 struct ThrottledLink: Sendable {
     /// The payload size of one packet.
     private static let packetBytes = 1_400
-    /// The size of the link's send queue. The rest of a long message waits in its own connection, so a short
-    /// message on another connection waits behind at most this many bytes.
+    /// The size of the link's send queue. A long message occupies at most this much of the queue, so a short
+    /// message on another connection never waits behind more than this many bytes.
     private static let bufferBytes = 16 << 10
 
     /// Bytes per second.

@@ -54,16 +54,16 @@ public struct OperationRecord: Sendable {
     /// The outcome; nil while the operation is pending.
     public internal(set) var outcome: ClientOutcome?
 
-    /// The request timeout on the node, if it differs from the client's plan.
+    /// The request timeout on the node, if it differs from the client's usual timeout.
     var timeout: Instant.TimeAmount?
-    /// The incarnation of the node that received the request; 0 if it has not arrived.
+    /// The start count of the node's process when it received the request; 0 if the request has not arrived.
     var incarnation = 0
     /// The node's response, while it is in flight to the client.
     var response: ClientOutcome?
     var idempotencyKey: IdempotencyKey?
     /// The request id under which the operation was proposed.
     var requestID = RequestID.none
-    /// The request, queued in the replicated state, whose outcome the client waits for. If the client sent a
-    /// retry, this is the original request.
+    /// The request whose outcome the client waits for, while it is queued in the state machine (for a lock,
+    /// for example). If the client sent a retry, this is the original request.
     var awaitedRequest = RequestID.none
 }

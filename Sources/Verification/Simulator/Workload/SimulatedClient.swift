@@ -23,7 +23,8 @@ struct SimulatedClient: Sendable {
     var random: SeededRandom
     /// The node for the next request.
     var node: Int
-    /// The true time of the next request in nanoseconds, unless an operation is pending.
+    /// The simulation time at which the client sends its next request, in nanoseconds. Not used while an
+    /// operation is pending.
     var nextRequestAt: Int64 = 0
     var pendingOperation: Int32?
     /// The client's workload for coordination features.
@@ -57,7 +58,7 @@ struct SimulatedClient: Sendable {
         return leader
     }
 
-    /// Switches to another node after a failure, if the plan allows it.
+    /// Switches to another node after a failure, if this client is configured to fail over.
     mutating func failOver(of count: Int) {
         guard plan.failsOver else { return }
         node = (node + 1 + random.below(max(1, count - 1))) % count
@@ -144,7 +145,7 @@ struct SimulatedClient: Sendable {
                 // Often compact nearly all revisions.
                 let kept = random.coinFlip() ? random.below(2) : random.below(20)
                 return .compact(Revision(latest.rawValue - min(latest.rawValue, UInt64(kept))))
-            // Usually rejected, because the value is not a number.
+            // Incrementing a plain key is usually rejected, because its value is not a number.
             case 2: return .increment(key: plainKey(keys), by: 1)
             default: return .put(key: plainKey(keys), value: value(), guard: .exists, returnPrevious: false)
             }

@@ -231,7 +231,8 @@ extension Simulation {
             .written(.rejected(.transaction(.conditionsFailed(let failed))))
         ):
             recordOutcome(index, transaction, failed)
-        // During a load spike, an impatient client does not always fail over.
+        // During a load spike with short timeouts, the client stays on the same node after half of its
+        // unknown outcomes.
         case (_, .unknown) where loadSpike?.isImpatient == true && clients[index].random.coinFlip(): break
         case (_, .refused), (_, .unknown): clients[index].failOver(of: nodes.count)
         default: break
@@ -259,7 +260,8 @@ extension Simulation {
             hash.add(revision.rawValue)
         case .written(.replayed(let outcome, _)): hash(.written(outcome))
         case .written(.coordinated(let outcome)):
-            // Hash the encoded bytes, because a description would change with every rename.
+            // Add the outcome's encoded bytes to the run's checksum. Its text description would change the
+            // checksum whenever a type or case is renamed.
             var writer = ByteWriter()
             outcome.encode(into: &writer)
             hash.add(writer.bytes)

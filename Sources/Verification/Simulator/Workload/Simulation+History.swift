@@ -1,4 +1,4 @@
-// Converts the clients' operations into a history for the checkers.
+// Converts the clients' operations into an operation history for the linearizability and revision checkers.
 
 public import Linearizability
 import Primitives
@@ -7,14 +7,14 @@ import Store
 extension Simulation {
     /// The history of client operations so far.
     public var history: History {
-        // The simulated clients are the only writers. Compactions are left out, because they change nothing
-        // that the clients can observe.
+        // Build the operation history from the simulated clients, which are the only external writers. Leave
+        // out compactions, because they change nothing that the clients can observe.
         let clientOperations = operations.filter { !$0.action.isCompaction && !$0.isOutsideHistory }.map(
             \.recorded)
         return History(clientOperations + otherRevisions.recorded, isExclusive: otherRevisions.isComplete)
     }
 
-    /// Checks the history for revision order and linearizability.
+    /// Checks the recorded client operations for revision order and linearizability.
     func checkHistory() {
         let history = history
         switch checkRevisions(history, budget: Self.searchBudget) {
@@ -26,7 +26,8 @@ extension Simulation {
         }
     }
 
-    /// The maximum number of search steps: enough for any history whose linearization is easy to find.
+    /// The maximum number of steps in the search for a linearization. It suffices for ordinary operation
+    /// histories, and bounds the time spent on hard ones.
     private static var searchBudget: Int { 80_000 }
 
     private func describe(_ example: Counterexample) -> String {
@@ -47,7 +48,8 @@ extension OperationRecord {
         switch action {
         case .get(let key, let isStale): return .get(key, isStale ? .stale : .linearizable)
         case .range(let range, _, let isStale):
-            // A truncated page only covers the keys up to its last one.
+            // A range read that hit its limit says nothing about later keys, so end the recorded range at the
+            // last key returned.
             var end = range.end ?? [CoordinationClient.keyPrefix]
             if case .items(let items, true, _)? = outcome, let last = items.last {
                 let next = last.key + [0]
@@ -78,7 +80,8 @@ extension OperationRecord {
 }
 
 extension Item {
-    /// Whether the item's key is part of the recorded history.
+    /// Whether the item's key is covered by the linearizability check. Keys of the coordination workload are
+    /// not.
     var isRecorded: Bool { key.first != CoordinationClient.keyPrefix }
 
     fileprivate var observedValue: HistoryOperation.ObservedValue {

@@ -22,7 +22,7 @@ struct TransactionGenerator {
     let latest: Revision
     private(set) var random: SeededRandom
     private(set) var values: ValueGenerator
-    /// Keys that no step writes yet.
+    /// The keys that no step generated so far in this branch of the transaction writes.
     private var unwrittenKeys: [[UInt8]] = []
 
     init(
@@ -62,7 +62,7 @@ struct TransactionGenerator {
         let all = unwrittenKeys
         let then = steps(depth)
         guard random.happens(600_000) else { return Transaction(conditions: conditions, then: then) }
-        // Only one branch runs, so both may write the same keys.
+        // The `else` branch may write the same keys as the `then` branch, because only one of them runs.
         let remaining = unwrittenKeys
         unwrittenKeys = all
         let otherwise = steps(depth)
@@ -141,7 +141,8 @@ struct TransactionGenerator {
         case 4: return .version(key: key, comparison, UInt64(random.below(4)))
         case 5: return .createRevision(key: key, .greater, 0)
         case 6:
-            // Rare, because inequalities on revisions make histories more expensive to check.
+            // Generate inequality conditions on revisions only rarely, because they make the linearizability
+            // check more expensive.
             guard random.happens(100_000) else { return .createRevision(key: key, .equal, 0) }
             let bound = latest.rawValue - UInt64(random.below(Int(min(latest.rawValue, 20))))
             return random.coinFlip()

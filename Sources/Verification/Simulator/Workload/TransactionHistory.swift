@@ -1,4 +1,4 @@
-// Converts transactions into the format of the history checkers.
+// Converts transactions into the format of the linearizability checker.
 
 import Linearizability
 import Primitives

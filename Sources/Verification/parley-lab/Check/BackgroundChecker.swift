@@ -1,5 +1,5 @@
-// Checking a history is slow, so it runs on its own thread. The main thread waits, and a signal can interrupt
-// that wait.
+// Checking recorded operations for linearizability is slow, so it runs on its own thread. The main thread
+// waits, and a signal can interrupt that wait.
 
 import Linearizability
 import Platform

@@ -3,8 +3,9 @@
 import Linearizability
 import Primitives
 
-/// The keys of a check. Only a few are in use at a time, so that clients contend for them. They are replaced
-/// periodically, because the search's time and memory grow with the length of each key's history.
+/// The keys that a linearizability check uses. Only a few are in use at a time, so that clients contend for
+/// them. They are replaced periodically, because the search's time and memory grow with the number of
+/// operations per key.
 struct CheckKeys: Sendable {
     /// The approximate number of operations on a key before it is retired.
     static let operationsPerKey = 500
@@ -21,10 +22,10 @@ struct CheckKeys: Sendable {
     /// started.
     func generation(at operation: Int) -> Int { operation / (count * Self.operationsPerKey) }
 
-    /// Returns the key prefix of a generation.
+    /// Returns the prefix shared by one generation (set) of keys.
     func generationPrefix(_ generation: Int) -> [UInt8] { Array("\(prefix)\(generation)/".utf8) }
 
-    /// Returns the keys of a generation, text keys first.
+    /// Returns one generation (set) of keys: the keys that hold text, then the counters.
     func keys(_ generation: Int) -> [[UInt8]] {
         (0..<count).map { number in
             let letter = number < count - counters ? "k" : "n"
@@ -98,7 +99,8 @@ struct CheckClient: Sendable {
         switch below(20) {
         case 0, 1: return .list(.prefix(generationPrefix), freshness)
         case 2:
-            // A read at a previously reported revision must return the same data.
+            // Read the key at a revision that an earlier response reported. The read must return the same
+            // data.
             guard let revision = known[key], revision > 0 else { fallthrough }
             return .get(keys[key], .at(Revision(revision)))
         default: return .get(keys[key], freshness)

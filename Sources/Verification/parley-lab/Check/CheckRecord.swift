@@ -39,7 +39,7 @@ struct CheckTally: Sendable {
     }
 }
 
-/// The thread-safe record of a check.
+/// The operations and outcome counts that all clients of a check record. It is thread-safe.
 final class CheckRecord: Sendable {
     /// A started operation.
     struct StartedOperation {
@@ -151,6 +151,6 @@ final class CheckRecord: Sendable {
         }
     }
 
-    /// The history's clock: nanoseconds since the record was created.
+    /// The current time for recording operations: nanoseconds since this record was created.
     var time: Int64 { (Clock.now() - origin).nanoseconds }
 }

@@ -25,8 +25,8 @@ struct CheckPlan: Sendable {
     var timeout: Instant.TimeAmount
     /// Whether the check is the only writer to the store.
     var isExclusive: Bool
-    /// If not empty, each client uses one endpoint and one of these operation mixes. A client that is blocked
-    /// on one type of operation then does not distort the measurements of another type.
+    /// If not empty, each client is dedicated to one endpoint and one of these operation mixes. That way a
+    /// client blocked on a write, for example, does not delay the measured reads.
     var dedicatedMixes: [CheckMix] = []
     /// The approximate delay after an operation fails or has an unknown outcome.
     var backoff = Instant.TimeAmount.milliseconds(60)
@@ -36,7 +36,7 @@ struct CheckPlan: Sendable {
         dedicatedMixes.isEmpty ? mix : dedicatedMixes[client / endpoints.count % dedicatedMixes.count]
     }
 
-    /// The endpoint names in the history: their URLs without `http://`.
+    /// The endpoint names used in the recorded operations: their URLs without `http://`.
     var names: [String] {
         endpoints.map { $0.url.hasPrefix("http://") ? String($0.url.dropFirst(7)) : $0.url }
     }
@@ -53,8 +53,8 @@ private struct CheckSender {
         self.record = record
     }
 
-    /// Performs an operation. The node gets a shorter timeout than the client, so that the node reports the
-    /// outcome.
+    /// Performs an operation. The server-side timeout is shorter than the client's, so that the node can
+    /// still report the outcome before the client gives up.
     func send(_ operation: CheckRecord.StartedOperation, to endpoint: Int) -> HistoryOperation.Outcome {
         let attempt = transport.perform(
             operation.action.call(timeout: plan.timeout), at: plan.endpoints[endpoint],
@@ -77,7 +77,7 @@ private struct CheckThread: Sendable {
             Instant.TimeAmount(nanoseconds: Int64(Double(plan.clients) * 1e9 / rate))
         }
         var process = client.number
-        // With a rate limit, stagger the first operations too.
+        // With a rate limit, start after a random delay, so that the clients do not all send at once.
         var due = Clock.now() + (interval.map { client.pause(about: $0) } ?? .zero)
         while true {
             while Clock.now() < due, !record.isEnding { record.ending.wait(until: due) }
@@ -96,8 +96,8 @@ private struct CheckThread: Sendable {
             case .failed: break
             case .unknown: process = record.newProcess()
             }
-            // Back off after a failure. Otherwise fast rejections would fill the history, and they say
-            // nothing about consistency.
+            // Back off after a failure. Otherwise the recorded operations would consist mostly of fast
+            // rejections, which say nothing about consistency.
             due = max(due, now + client.pause(about: plan.backoff))
         }
         record.leave()
@@ -213,7 +213,8 @@ struct CheckRun: ~Copyable {
                 usleep(200_000)
             }
             if generation <= last { silent.append(plan.names[endpoint]) }
-            // Endpoints that are down share one deadline rather than each getting the full time.
+            // All endpoints share one deadline, so that several that are down do not multiply the wait. The
+            // next endpoint still gets at least a second.
             deadline = max(deadline, Clock.now() + .seconds(1))
         }
         return silent

@@ -49,7 +49,7 @@ final class DrillLog: Sendable {
 
     func fail(_ reason: String) { contents.withLock { $0.failure = $0.failure ?? reason } }
 
-    /// Records a leader that a node reported. Terms that are already known are ignored.
+    /// Records a leader that a node reported, unless a leader of this or a later term is already known.
     func record(leader: String, term: UInt64, at time: Int64) {
         contents.withLock {
             guard term > $0.term else { return }
@@ -140,8 +140,8 @@ struct DrillConductor: Sendable {
                 }
                 failure = "\(name) does not answer"
             case .heal:
-                // If the fault's id is unknown, the fault may still have been injected, so delete all faults.
-                // The drill checked beforehand that no others were active.
+                // If the injection's response was lost, the fault may be active under an unknown id, so
+                // delete all faults. The drill verified beforehand that there were no others.
                 var call = ParleyRequest(
                     "DELETE", "/faults" + (id.map { "/" + percentEncoded(Array($0.utf8)) } ?? ""))
                 call.isIdempotent = true

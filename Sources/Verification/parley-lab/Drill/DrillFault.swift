@@ -21,7 +21,8 @@ struct DrillCluster: Sendable {
     func fault(_ kind: DrillKind, leader: String, for span: Instant.TimeAmount) -> DrillFault {
         let others = voters.filter { $0 != leader }
         let other = others.first ?? leader
-        // The fault expires shortly after the drill, in case the drill cannot remove it.
+        // Give the fault a TTL, so that it expires shortly after the drill even if the drill cannot remove
+        // it.
         let ttl = Self.milliseconds(span + .seconds(10))
         switch kind {
         case .leaderLoss: return pause(leader, "\(leader), the leader, is paused", span)

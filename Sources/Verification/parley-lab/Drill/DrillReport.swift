@@ -34,7 +34,8 @@ struct DrillReport: Sendable {
         case writes, reads
         case staleReads = "stale reads"
 
-        /// Returns nil for historical reads, which any node can serve at any time.
+        /// Classifies an operation. Returns nil for a read at a past revision, which is not measured because
+        /// any node can serve it at any time.
         fileprivate init?(_ action: HistoryOperation.Action) {
             switch action {
             case .get(_, .linearizable), .list(_, .linearizable): self = .reads

@@ -4,7 +4,7 @@ import Commands
 import Glibc
 import Simulator
 
-/// Searches small clusters exhaustively.
+/// Runs the model checker, which explores every state of a small Raft cluster within given bounds.
 struct ExploreCommand: ParsableCommand {
     static let configuration = ExploreOptions.configuration
 
@@ -36,7 +36,7 @@ struct ExploreCommand: ParsableCommand {
         ["--states", "\(search.states)", "--memory", "\(search.memory.bytes)"]
     }
 
-    /// Returns the scopes to search, with the overrides applied.
+    /// Returns the scopes (named presets of bounds) to search, with the command-line overrides applied.
     func scopes() throws -> [ModelChecker.Scope] {
         var names = search.scope
         if names.isEmpty && !changes.isEmpty { names = [ModelChecker.scopes[0].name] }

@@ -1,4 +1,4 @@
-// Searches several scopes, each in its own process.
+// Runs the model checker on several scopes (named presets of bounds), each in its own process.
 
 import CLISupport
 import Glibc

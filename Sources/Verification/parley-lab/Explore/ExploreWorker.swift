@@ -1,5 +1,5 @@
-// A worker process that searches one scope. It reports each step before running the core, so that the parent
-// can identify the step that caused a crash.
+// A worker process that runs the model checker on one scope (a preset of bounds). It reports each step before
+// running the Raft core, so that the parent can identify the step that caused a crash.
 
 import CLISupport
 import Glibc

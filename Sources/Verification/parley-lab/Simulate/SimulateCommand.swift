@@ -85,8 +85,7 @@ struct SimulateTrial {
     var reduction: Reduction
     var plant: String?
 
-    /// The simulation profile, or nil for `lifecycle`, which runs on a separate engine and has no `Plan`
-    /// either.
+    /// The simulation profile; nil for `lifecycle`, which runs on a separate simulation engine.
     var profile: Profile? { Profile(name) }
 
     func plan(_ seed: UInt64) -> Plan? {

@@ -234,7 +234,7 @@ struct SimulateMany: ~Copyable {
         for line in marks.report(for: profile) { Terminal.line(line) }
     }
 
-    /// Returns whether all coverage targets were reached, if enough runs were counted.
+    /// Returns false if the runs missed a coverage target, a rare situation that enough runs should reach.
     private func meetsCoverage() -> Bool {
         guard let profile = trial.profile else {
             let missing = LifecycleSituation.missing(in: total)

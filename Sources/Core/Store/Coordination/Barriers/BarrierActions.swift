@@ -102,7 +102,7 @@ package struct LeaveBarrier: AuthorizedAction {
     }
 }
 
-/// Breaks the current generation and starts a new one.
+/// Breaks the barrier's current generation (round of arrivals) and starts a new one.
 package struct ResetBarrier: AuthorizedAction {
     package static let code = ActionCode(6, 4)
     package var barrier = ""
@@ -160,8 +160,8 @@ extension Keyspace {
         coordination.resources(.barrier, after: cursor, limit: limit)
     }
 
-    /// Returns the members of a generation in arrival order. Only the current and the last released
-    /// generation are stored.
+    /// Returns the parties that arrived in one generation (round) of a barrier, in arrival order. Only the
+    /// current and the last released generation are stored.
     package func members(of barrier: Barrier, generation: UInt64) -> [BarrierMember] {
         coordination.members(of: barrier.name, generation).sorted { $0.order < $1.order }
     }

@@ -69,7 +69,7 @@ extension BarrierBreak: BinaryCodable {
 }
 
 extension BarrierRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound

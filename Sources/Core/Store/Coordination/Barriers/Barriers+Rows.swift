@@ -1,7 +1,7 @@
 import Primitives
 
-// Stores and updates barriers. An operation on all members of one generation touches at most as many rows as
-// the barrier has parties.
+// Stores and updates barriers. Each party has one row, so an operation on a whole generation (round of
+// arrivals) is bounded by the barrier's number of parties.
 
 extension RowKey {
     static func members(_ barrier: String, _ generation: UInt64) -> RowKey {
@@ -58,7 +58,8 @@ extension Coordination {
 
     // MARK: - Waiting
 
-    /// Starts a wait for a member. Any earlier waiting request of that member completes with `outcome`.
+    /// Makes request `id` wait at the barrier for this member. If the member already has a waiting request,
+    /// that request completes with `outcome`.
     private mutating func wait(
         _ member: inout BarrierMember, of barrier: Barrier, _ generation: UInt64, id: RequestID,
         milliseconds: Int64, instead outcome: BarrierOutcome
@@ -109,7 +110,7 @@ extension Coordination {
             return .released(
                 generation: barrier.released, index: old?.index, parties: barrier.releasedParties)
         }
-        // Arriving again implies leaving the previous generation.
+        // A party that arrives again has implicitly left the barrier's previous generation (round).
         if let old { markLeft(old, of: &barrier) }
         let generation = barrier.generation
         var member: BarrierMember
@@ -146,7 +147,8 @@ extension Coordination {
         return .waiting(generation: generation, arrived: barrier.arrived, parties: parties)
     }
 
-    /// Reports the release to a member of the last released generation.
+    /// Returns the `released` outcome for a member of the last released generation, and marks the member as
+    /// notified.
     private mutating func notifyReleased(_ member: BarrierMember, of barrier: Barrier) -> BarrierOutcome {
         if !member.isNotified {
             var notified = member
@@ -157,8 +159,8 @@ extension Coordination {
             generation: barrier.released, index: member.index, parties: barrier.releasedParties)
     }
 
-    /// Releases all waiters once every party has arrived. Returns the named member's position in the arrival
-    /// order.
+    /// Releases all waiters once every party has arrived. Returns the arrival position of the member called
+    /// `name`.
     private mutating func release(_ barrier: inout Barrier, for name: String) -> Int {
         removeReleased(&barrier, .overtaken)
         let generation = barrier.generation
@@ -219,8 +221,8 @@ extension Coordination {
         return .leaving(generation: generation, left: barrier.left, parties: barrier.releasedParties)
     }
 
-    /// Records that a member of the last released generation has left. If it was the last one, completes all
-    /// requests that wait to leave.
+    /// Records that a member of the last released generation has left the barrier. When the last member
+    /// leaves, the requests that wait for everyone to leave complete.
     private mutating func markLeft(_ member: BarrierMember, of barrier: inout Barrier) {
         guard !member.hasLeft else { return }
         var member = member
@@ -264,7 +266,7 @@ extension Coordination {
         }
     }
 
-    /// Removes all members of all generations; the caller stores the barrier.
+    /// Removes the members of all generations. The caller must then store the updated barrier.
     mutating func removeAllMembers(_ barrier: inout Barrier, _ cause: BarrierBreak.Cause) {
         removeMembers(of: barrier, barrier.generation, cause)
         removeReleased(&barrier, cause)
@@ -280,7 +282,8 @@ extension Coordination {
 
     // MARK: - Abandoned requests, expired leases and timers
 
-    /// Handles an abandoned wait: withdraws the arrival, unless the generation was already released.
+    /// Handles a client that gave up waiting at a barrier: withdraws its arrival, unless all parties have
+    /// already arrived.
     mutating func abandonBarrier(_ row: RowKey) -> Bool {
         let (name, generation, member) = row.barrierMember
         guard var barrier = barrier(name), var found = self.member(member, of: barrier, generation),

@@ -8,7 +8,7 @@ package import Primitives
 package struct BarrierSettings: FieldCodable, Equatable {
     /// The behaviour once all parties have arrived.
     package enum Generations: UInt8, StringEnumValue {
-        /// The next generation begins.
+        /// The barrier resets for the next round of arrivals (generation).
         case cyclic = 0
         /// The barrier stays open.
         case once = 1
@@ -39,8 +39,8 @@ package struct Arrival: FieldCodable, Equatable {
     package var wait: Int64 = 0
     /// If this lease ends before all parties have arrived, the barrier breaks.
     package var lease: String?
-    /// The barrier generation to arrive in. Nil normally means the current generation. If the party has not
-    /// yet been notified that its previous generation was released, nil means that generation.
+    /// The barrier generation (round) to arrive in. Nil means the current one, unless the party has not yet
+    /// learned that its previous generation was released. Then nil means that previous generation.
     package var generation: UInt64?
     /// The expected number of parties. If the barrier does not exist, it is created with this number. If it
     /// has a different number, the arrival is rejected. Zero accepts any number.
@@ -65,9 +65,9 @@ package enum BarrierOutcome: Sendable, Equatable {
     case released(generation: UInt64, index: Int?, parties: Int)
     /// The party has arrived and waits for the others.
     case waiting(generation: UInt64, arrived: Int, parties: Int)
-    /// The party's arrival counts, but it is not waiting.
+    /// The party's arrival was counted, but its request returns without waiting for the others.
     case arrived(generation: UInt64, arrived: Int, parties: Int)
-    /// The party has left and waits for the others.
+    /// The party has left and waits for the others to leave.
     case leaving(generation: UInt64, left: Int, parties: Int)
     /// The party has left. `left` is the number of parties of its generation that have left.
     case left(generation: UInt64, left: Int, parties: Int)
@@ -111,7 +111,7 @@ public enum BarrierRejection: Sendable, Equatable {
     /// The number of parties differs: an arrival specified another number, or an update tried to change it
     /// after parties had arrived.
     case partiesMismatch(String, parties: Int)
-    /// The generation is no longer stored, or has not started.
+    /// The requested generation (round of the barrier) is no longer stored, or has not started.
     case generationMismatch(String, current: UInt64)
     /// The member has not arrived.
     case notArrived(String, member: String)
@@ -121,12 +121,12 @@ public enum BarrierRejection: Sendable, Equatable {
 package struct Barrier: FieldCodable, Equatable {
     package internal(set) var name = ""
     package internal(set) var settings = BarrierSettings()
-    /// The generation that parties currently arrive in. For a one-shot barrier it does not advance on
-    /// release.
+    /// The generation (round number) that parties currently arrive in. A one-shot barrier stays in the same
+    /// generation after its release.
     package internal(set) var generation: UInt64 = 1
     /// The number of parties that have arrived in the current generation.
     package internal(set) var arrived = 0
-    /// The last released generation, or zero if there is none.
+    /// The last generation (round) in which all parties arrived, or zero if there is none.
     package internal(set) var released: UInt64 = 0
     /// The number of parties in the last released generation.
     package internal(set) var releasedParties = 0
@@ -160,7 +160,7 @@ package struct Barrier: FieldCodable, Equatable {
     package var isOpen: Bool { settings.isOnce && released == generation }
 }
 
-/// A party in a generation.
+/// A party that has arrived in one generation (round) of a barrier.
 package struct BarrierMember: FieldCodable, Equatable {
     package internal(set) var name = ""
     /// The time of the arrival, taken from the leader's timestamp on the log entry.
@@ -175,9 +175,9 @@ package struct BarrierMember: FieldCodable, Equatable {
 
     /// A sequence number that orders arrivals.
     var order: UInt64 = 0
-    /// Whether the member has been notified of the release.
+    /// Whether the member has been notified that all parties have arrived.
     var isNotified = false
-    /// The waiting request.
+    /// The member's request that is waiting at the barrier, if any.
     var request: RequestID?
     /// The timer that ends the member's waiting request, or zero if there is none.
     var timer: UInt64 = 0
@@ -196,7 +196,7 @@ package struct BarrierMember: FieldCodable, Equatable {
     }
 }
 
-/// The target of a barrier timer.
+/// The event that a barrier timer triggers when it expires.
 enum BarrierTimer: Equatable, Sendable {
     /// A member's wait times out.
     case wait(barrier: String, generation: UInt64, member: String)

@@ -1,6 +1,6 @@
-// The actions on groups. Each returns a `GroupOutcome`. A join or leave marks the group for rebalancing,
-// which runs once at the end of the command, however many members changed. A member is always removed by
-// ending its lease.
+// The actions on groups, whose members share partitions like a Kafka consumer group. Each action returns a
+// `GroupOutcome`. Rebalancing runs once at the end of a command, however many members changed. A member is
+// always removed by ending its lease.
 
 package import Primitives
 
@@ -105,10 +105,10 @@ package struct JoinGroup: AuthorizedAction {
     }
 }
 
-/// Joins a group as one particular process, identified by the member's lease. A request without a lease comes
-/// from a new process and replaces any member with the same name: the old member's lease ends and its fencing
-/// tokens become stale (like Kafka's static membership, KIP-345). A request with a lease only renews the
-/// membership, so a replaced process cannot take the name back.
+/// Joins a group as one specific process, like Kafka's static membership (KIP-345). A request without a lease
+/// comes from a new process: it replaces any member with the same name, whose lease ends and whose fencing
+/// tokens become stale. A request with a lease only renews that membership, so a replaced process cannot take
+/// the name back.
 package struct ClaimMembership: AuthorizedAction {
     package static let code = ActionCode(120, 1), endsLeases = true, minLevel = FormatLevel.memberFencing
     /// The group, the worker and its time to live.
@@ -139,7 +139,8 @@ package struct ClaimMembership: AuthorizedAction {
     }
 }
 
-/// Acknowledges a generation: the member has stopped work on all partitions revoked from it.
+/// Acknowledges an assignment generation. The member confirms that it has stopped work on all partitions
+/// revoked from it.
 package struct SyncGroup: AuthorizedAction {
     package static let code = ActionCode(12, 3)
     package var group = "", worker = "", generation: UInt64 = 0

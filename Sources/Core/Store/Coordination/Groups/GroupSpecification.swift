@@ -6,7 +6,7 @@ public import Primitives
 public enum GroupMemberState: String, SpecifiedState {
     /// The worker is not a member.
     case absent
-    /// The member owns exactly its latest assignment.
+    /// The member owns exactly the partitions in its latest assignment, and has none to release.
     case steady
     /// The member still owns partitions that it must release.
     case revoking
@@ -21,7 +21,7 @@ public enum GroupMemberState: String, SpecifiedState {
         }
     }
 
-    /// A worker starts outside the group.
+    /// The initial state: the worker is not a member of the group.
     public static var initial: GroupMemberState { .absent }
 }
 

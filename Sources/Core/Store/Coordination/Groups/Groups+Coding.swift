@@ -36,7 +36,7 @@ extension GroupOutcome {
 }
 
 extension GroupRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound, .memberNotFound: .notFound

@@ -1,7 +1,7 @@
 import Primitives
 
-// A group has one row for its settings, one for all partition assignments, which a command reads and writes
-// as a whole, and one per member.
+// Stores and updates groups. A group has one row for its settings, one row per member, and one row that holds
+// all its partition assignments.
 
 extension Coordination {
     func group(_ name: String) -> PartitionGroup? { value(RowKey(.group, name)) }
@@ -108,8 +108,8 @@ extension Coordination {
         return released.count
     }
 
-    /// Stores a rebalanced group and notifies the members whose assignments changed. `endCause` is reported
-    /// for members that leave the revoking state.
+    /// Stores the result of a rebalance and notifies the members whose assignments changed. `endCause` is the
+    /// transition cause reported for members that no longer have partitions to release.
     private mutating func finish(_ plan: Rebalance, _ generation: UInt64, _ endCause: GroupMemberCause) {
         var group = plan.group
         var revoking = [Bool](repeating: false, count: plan.members.count)

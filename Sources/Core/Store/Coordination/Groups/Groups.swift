@@ -1,19 +1,19 @@
 package import Primitives
 
-// Groups: each partition of a resource is owned by one member at a time. When members join or leave, only the
-// partitions that move are interrupted (cooperative rebalancing: Kafka's KIP-429, 2019). A partition moves
-// from a live member in two steps: it is revoked, and then reassigned once the member has acknowledged that
-// or has left.
+// Groups, in which each partition is owned by one member at a time. When members join or leave, only the
+// partitions that move are interrupted (cooperative rebalancing: Kafka's KIP-429, 2019). To move a partition,
+// the group first revokes it from its owner, and reassigns it once the owner has acknowledged the revocation
+// or left.
 
 /// The strategy that assigns partitions to members.
 package enum GroupStrategy: UInt8, StringEnumValue {
     /// Rendezvous hashing on member names (Thaler and Ravishankar, 1998). Partitions move only to a joining
-    /// member or from a leaving one. The counts are approximately equal.
+    /// member or from a leaving one. Members get roughly equal numbers of partitions.
     case consistentHash = 1
-    /// Round robin in name order. The counts differ by at most one, but most partitions move when a member
-    /// joins or leaves.
+    /// Round robin in name order. Members' partition counts differ by at most one, but most partitions move
+    /// when a member joins or leaves.
     case roundRobin = 2
-    /// The counts differ by at most one, and as few partitions as possible move.
+    /// Moves as few partitions as possible while keeping members' partition counts within one of each other.
     case sticky = 3
 
     package var word: String {
@@ -33,7 +33,8 @@ package struct PartitionGroup: FieldCodable, Equatable {
     package internal(set) var strategy = GroupStrategy.sticky
     /// The time that a member has to release revoked partitions, in milliseconds.
     package internal(set) var revocationTimeout = Limits.defaultRevocationTimeout
-    /// The generation of the latest assignment change, or zero if there has been none.
+    /// The generation (assignment version) of the latest change to the assignments, or zero if there has been
+    /// none.
     package internal(set) var generation: UInt64 = 0
     /// The number of partitions that are moving between members.
     package internal(set) var moving = 0
@@ -63,7 +64,8 @@ public struct GroupMember: FieldCodable, Equatable {
     var number: UInt64 = 0
     /// The generation in which the member's assignment last changed.
     package internal(set) var generation: UInt64 = 0
-    /// The timer that evicts the member unless it acknowledges a revocation first. Zero if none is pending.
+    /// The timer that evicts the member if it does not release its revoked partitions in time. Zero if it has
+    /// none to release.
     var timer: UInt64 = 0
     package internal(set) var joinedAt = WallTime(milliseconds: 0)
     package init() {}
@@ -87,7 +89,8 @@ struct PartitionAssignment: FieldCodable, Equatable {
     var owner: UInt64 = 0
     /// The member that gets the partition once the owner releases it, or zero if it is not moving.
     var next: UInt64 = 0
-    /// The fencing token: the generation in which the owner got the partition.
+    /// The owner's fencing token, which is the generation (assignment version) in which the owner got the
+    /// partition.
     var token: UInt64 = 0
 
     mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -112,7 +115,7 @@ public struct GroupAssignment: FieldCodable, Equatable {
     }
 
     package var group = "", worker = ""
-    /// The generation of this assignment. Generations increase across all groups.
+    /// The version number of this assignment. Generations increase across all groups.
     package var generation: UInt64 = 0
     /// The partitions in ascending order.
     package var partitions: [Partition] = []
@@ -132,7 +135,8 @@ package enum GroupOutcome: ActionResult {
     case configured(PartitionGroup, isNew: Bool)
     /// The worker is a member, with this assignment and lease.
     case joined(GroupAssignment, Lease, isNew: Bool)
-    /// The generation was acknowledged, and `released` partitions passed to other members.
+    /// The member acknowledged this assignment generation. `released` is the number of partitions that passed
+    /// to other members.
     case synced(generation: UInt64, released: Int)
     /// The member left.
     case left(String)

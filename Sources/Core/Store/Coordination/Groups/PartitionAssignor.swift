@@ -23,8 +23,9 @@ struct PartitionAssignor {
         }
     }
 
-    /// Rendezvous hashing: each partition goes to the member with the greatest weight for it. Only a newcomer
-    /// can outweigh the previous winner, so few weights need to be computed.
+    /// Rendezvous hashing: each partition goes to the member with the highest hash weight for it. A
+    /// partition's previous winner can only lose to a newly joined member, so few weights need to be
+    /// computed.
     private func byHash() -> [Int] {
         let seeds = members.map { fnv1a($0.utf8) }
         return targets.indices.map { partition in
@@ -45,9 +46,9 @@ struct PartitionAssignor {
         }
     }
 
-    /// Returns the partition's element of the SplitMix64 sequence (Steele, Lea and Flood, 2014) seeded with
-    /// the name's hash. FNV-1a alone is not enough: names that differ only in the last letter have nearly
-    /// equal high bits, which would skew the assignment.
+    /// Returns a member's rendezvous weight for a partition: the partition's element of the SplitMix64
+    /// sequence (Steele, Lea and Flood, 2014) seeded with the FNV-1a hash of the member's name. FNV-1a alone
+    /// would skew the assignment, because similar names get nearly equal high bits.
     static func weight(_ seed: UInt64, _ partition: Int) -> UInt64 {
         var bits = seed &+ UInt64(partition + 1) &* 0x9e37_79b9_7f4a_7c15
         bits = (bits ^ bits >> 30) &* 0xbf58_476d_1ce4_e5b9
@@ -74,8 +75,8 @@ struct PartitionAssignor {
                 quota[member] -= 1
             }
         }
-        // First keep partitions that are already with their assigned member, then those that are moving to
-        // it, then those that can stay with their current owner.
+        // Place partitions in three passes: those that their assigned member already owns, then those that
+        // are moving to their assigned member, then those that can stay with their current owner.
         settle { targets[$0] == owners[$0] ? targets[$0] : nil }
         settle { targets[$0] }
         settle { owners[$0] }

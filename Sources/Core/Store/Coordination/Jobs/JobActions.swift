@@ -90,7 +90,7 @@ package struct CancelJob: JobAction {
 
 // MARK: - Actions of a claim's holder
 
-/// An action that only the holder of one of a part's claims may perform.
+/// An action on a job part that only a worker with a current claim on the part may perform.
 package protocol ClaimedPartAction: JobAction {
     var id: JobID { get set }
     /// The number of the part.
@@ -160,7 +160,8 @@ package struct CompletePart: ClaimedPartAction {
     package func usesReserve(in _: Keyspace) -> Bool { true }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> JobOutcome {
-        // This is a retry after a lost response, so keep the result that was already stored.
+        // If this claim already completed the part, the request is a retry after a lost response. Keep the
+        // stored result.
         if state.coordination.part(number, of: id)?.result?.token == token, state.job(id) != nil {
             return .done(id, part: number)
         }
@@ -184,7 +185,7 @@ package struct CompletePart: ClaimedPartAction {
     }
 }
 
-/// Fails an attempt at a part. A final failure fails the whole job.
+/// Reports that an attempt at a job part failed. If the part fails permanently, the whole job fails.
 package struct FailPart: ClaimedPartAction {
     package static let code = ActionCode(13, 5)
     package var id = JobID(0), number: UInt32 = 0, token: UInt64 = 0, reason: [UInt8] = [], isFinal = false
@@ -210,8 +211,8 @@ package struct FailPart: ClaimedPartAction {
             state.coordination.failIfExhausted(&job, number, part, isTimeout: false, reason: reason, at: time)
         }
         let left = job.maximumAttempts - min(part.failures, job.maximumAttempts)
-        // If the job is still running although the part has no attempts left, another worker is still working
-        // on the part. Report one attempt left, because zero means that the job failed.
+        // Zero attempts left tells the worker that the job failed. The job can still be running because a
+        // second worker has the part, so report at least one attempt in that case.
         return .failed(id, part: number, attemptsLeft: job.isRunning ? max(left, 1) : 0)
     }
 }

@@ -167,9 +167,9 @@ struct JobCounts: BinaryCodable, Equatable, Sendable {
     var finished: UInt64 = 0
     /// The total size in bytes of the finished jobs that are still stored.
     var finishedBytes: UInt64 = 0
-    /// A counter that advances several times per retention period of finished jobs.
+    /// A coarse clock for expiring finished jobs. It is incremented several times per retention period.
     var tick: UInt64 = 0
-    /// The timer of the next tick, or zero if there is none.
+    /// The timer that next increments `tick`, or zero if there is none.
     var tickTimer: UInt64 = 0
     /// The timer that continues removing finished jobs, or zero if there is none.
     var dropTimer: UInt64 = 0

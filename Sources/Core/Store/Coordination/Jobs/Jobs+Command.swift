@@ -7,7 +7,7 @@ extension Keyspace {
 }
 
 extension Coordination {
-    /// Undoes a claim whose response never reached the client.
+    /// Undoes a claim on a job part because the response never reached the client.
     mutating func abandonPart(_ row: RowKey, of request: RequestID) -> Bool {
         let id = JobID(RowKey(bytes: Array(row.bytes.dropLast(8))).lastNumber)
         let number = UInt32(row.lastNumber)

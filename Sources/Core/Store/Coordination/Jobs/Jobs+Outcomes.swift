@@ -78,7 +78,7 @@ extension ClaimedPart: BinaryCodable {
 }
 
 extension JobRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound, .partNotFound: .notFound

@@ -1,7 +1,8 @@
 import Primitives
 
-// Stores and updates jobs. A part that was never claimed has no row; instead, the job's row stores the number
-// of the first such part. A claim or a result therefore touches only a few rows, whatever the job's size.
+// Stores and updates jobs. A part gets a row only when it is first claimed, and the job's row stores the
+// number of the next never-claimed part. Claiming or completing a part therefore touches only a few rows,
+// whatever the job's size.
 
 /// A worker's time-limited claim on a part.
 struct PartClaim: Equatable, Sendable {
@@ -16,7 +17,7 @@ struct PartClaim: Equatable, Sendable {
 
 /// A part that has been claimed at least once.
 struct JobPart: Equatable, Sendable {
-    /// The first result and the token that submitted it.
+    /// The first result submitted for the part, and the fencing token of the claim that submitted it.
     struct Result: Equatable, Sendable {
         var token: UInt64
         var bytes: [UInt8]
@@ -36,7 +37,8 @@ struct JobPart: Equatable, Sendable {
 extension RowKey {
     static func job(_ id: JobID) -> RowKey { RowKey(.job, id.number) }
 
-    /// The prefix of a job's requeued parts. Waiting claims watch this key.
+    /// The row prefix of a job's requeued parts. Requests that wait to claim a part watch this key for
+    /// changes.
     static func returnedParts(_ id: JobID) -> RowKey { RowKey(.returnedPart, id.number) }
 
     static func part(_ part: UInt32, of id: JobID) -> RowKey {
@@ -47,7 +49,8 @@ extension RowKey {
         RowKey(.partPayload, id.number).followed(by: UInt64(part))
     }
 
-    /// The prefix of the index of parts with exactly one claim, oldest first.
+    /// The row prefix of the index of a job's parts that exactly one worker has claimed. The index is ordered
+    /// oldest claim first.
     static func soleClaims(_ id: JobID) -> RowKey { RowKey(.soleClaim, id.number) }
 
     fileprivate static func soleClaim(_ claim: PartClaim, on part: UInt32, of id: JobID) -> RowKey {
@@ -73,7 +76,7 @@ extension Coordination {
 
     private mutating func set(_ job: JobRecord) { set(.job(job.id), job) }
 
-    /// Wakes the claims that wait for a part of this job.
+    /// Wakes the requests that are waiting to claim a part of this job.
     private mutating func wakeWaiters(_ id: JobID) { notifications.append(.changed(.returnedParts(id))) }
 
     private mutating func recordTransition(
@@ -161,12 +164,13 @@ extension Coordination {
             deadline: WallTime(milliseconds: time.milliseconds + job.timeout), timeout: job.timeout)
     }
 
-    /// Returns whether a claim would get a part now.
+    /// Returns whether this worker could claim a part of the job now.
     func hasPart(of job: JobRecord, for worker: String) -> Bool {
         job.open > 0 || straggler(of: job, for: worker) != nil
     }
 
-    /// Returns the oldest overdue claim on a part that only one other worker has claimed.
+    /// Finds a straggler that this worker could duplicate: the oldest overdue part whose only claim belongs
+    /// to another worker. Returns its index row.
     private func straggler(of job: JobRecord, for worker: String) -> RowKey? {
         var (found, seen): (RowKey?, Int) = (nil, 0)
         forEach(.soleClaims(job.id)) { key, _ in
@@ -178,8 +182,8 @@ extension Coordination {
         return found
     }
 
-    /// Starts the timer after which a claimed part may also be given to a second worker. One timer serves the
-    /// whole job: when the timer expires, all claims made before it started count as overdue.
+    /// Starts the timer after which claimed parts may also be given to a second worker. Each job has one such
+    /// timer. When it expires, all claims made before it started become overdue.
     private mutating func startBackupTimer(_ job: inout JobRecord) {
         guard job.isRunning, job.backupTimer == 0 else { return }
         let old = RowKey.soleClaims(job.id).followed(by: job.overdueToken).followed(by: .max)

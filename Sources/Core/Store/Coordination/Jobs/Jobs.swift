@@ -1,11 +1,11 @@
 public import Primitives
 
-// Jobs: work split into parts that many workers complete without a coordinator. Each worker claims an open
-// part or, if there is none, one that another worker has held for a long time (Dean and Ghemawat, MapReduce,
-// OSDI 2004, section 3.6: backup tasks). The first result of a part wins.
+// A job is work split into parts, which many workers complete without a coordinator. Each worker claims an
+// unclaimed part or, if there is none, one that another worker has held for a long time (Dean and Ghemawat,
+// MapReduce, OSDI 2004, section 3.6: backup tasks). The first result of a part wins.
 //
-// The store treats results as bytes. The API layer interprets them and tags each with its JSON type, and the
-// state machine rejects types that the job's combination does not accept.
+// The store treats results as bytes. The API layer tags each result with its JSON type, and the state machine
+// rejects types that the job's combining function (such as sum) does not accept.
 
 /// A job's id. It is unique in the store and never reused.
 public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
@@ -22,7 +22,7 @@ public struct JobID: Hashable, Comparable, Sendable, CustomStringConvertible {
         guard text == description else { return nil }
     }
 
-    /// `j-` and the number.
+    /// The id as text: `j-` followed by the number.
     public var description: String { "j-\(number)" }
 
     /// Orders older jobs first.
@@ -70,14 +70,14 @@ public enum Combination: UInt8, Sendable, CaseIterable {
     case count = 4
     /// The concatenation of arrays or strings, in part order.
     case concat = 5
-    /// The union of objects. A later part's member replaces an earlier one's.
+    /// The union of JSON objects. If two parts set the same field, the later part wins.
     case merge = 6
     /// The most frequent value. The lowest part number breaks ties.
     case vote = 7
-    /// A list with one element per part.
+    /// The results are not combined, but returned as a list with one element per part.
     case none = 8
 
-    /// The name used in requests.
+    /// The combination's name in API requests.
     public var name: String { "\(self)" }
 
     /// Looks up a combination by name.
@@ -137,8 +137,8 @@ public struct NewJob: Sendable, Equatable {
     public var quorum: UInt32
     /// How long a claim lasts without a heartbeat, in milliseconds.
     public var timeout: Int64 = 30_000
-    /// When no part is open, a part that has been claimed for this many milliseconds is given to a second
-    /// worker.
+    /// When no unclaimed part is left, a part that has been claimed for this many milliseconds is also given
+    /// to a second worker.
     public var backupAfter: Int64 = 10_000
     /// The job fails after this many failed attempts of one part.
     public var maximumAttempts: UInt32 = 3
@@ -173,7 +173,7 @@ public struct JobRecord: Sendable, Equatable {
         /// The job was cancelled.
         case cancelled
 
-        /// The name used in responses.
+        /// The status's name in API responses.
         public var name: String {
             switch self {
             case .running: "running"
@@ -216,10 +216,11 @@ public struct JobRecord: Sendable, Equatable {
     var byteCount: UInt64 = 0
     /// The JSON type of the first result.
     var firstKind: ResultKind?
-    /// The timer that runs while some claim is too recent for its part to be given to a second worker, or
-    /// zero if there is none.
+    /// The timer after which the recently claimed parts may also be given to a second worker, or zero if it
+    /// is not running.
     var backupTimer: UInt64 = 0
-    /// When `backupTimer` expires, all claims with fencing tokens up to this value become overdue.
+    /// When `backupTimer` expires, claims with fencing tokens up to this value become overdue: their parts
+    /// may be given to a second worker.
     var backupMark: UInt64 = 0
     /// All claims with fencing tokens up to this value are overdue, so their parts may be given to a second
     /// worker.
@@ -237,7 +238,7 @@ public struct JobRecord: Sendable, Equatable {
 public enum JobOutcome: Sendable, Equatable {
     /// The job was started.
     case started(JobID, parts: UInt32)
-    /// The claimed part, or nil if no part is open or overdue.
+    /// The claimed part, or nil if no part was available.
     case claimed(ClaimedPart?)
     /// The claim was extended until `deadline`, which is computed from the leader's timestamp.
     case extended(JobID, part: UInt32, deadline: WallTime)
@@ -292,7 +293,7 @@ public enum JobRejection: Sendable, Equatable {
     case partDone(JobID, part: UInt32)
     /// The job is completed, failed or cancelled.
     case finished(JobID, String)
-    /// The job's combination does not accept this type of result.
+    /// The job's combining function (such as sum) does not accept a result of this JSON type.
     case incompatibleResult(JobID, part: UInt32, Combination, ResultKind)
     /// The job would exceed its size limit.
     case tooLarge(JobID, Int)
@@ -300,13 +301,13 @@ public enum JobRejection: Sendable, Equatable {
     case tooMany(Int)
 }
 
-/// The target of a job timer.
+/// The event that a job timer triggers when it expires.
 enum JobTimer: Equatable, Sendable {
     /// A claim times out.
     case claim(UInt64, part: UInt32, token: UInt64)
     /// A job's claims become overdue, so their parts may be given to a second worker.
     case backup(UInt64)
-    /// The periodic timer that ages finished jobs expires.
+    /// A periodic tick that advances the clock by which finished jobs expire.
     case tick
     /// Continues removing finished jobs where the previous command stopped.
     case drop
@@ -319,10 +320,10 @@ extension Limits {
     public static let jobPayloadBytes = 1 << 20
     /// The maximum size of one part's result in bytes.
     public static let partResultBytes = 128 << 10
-    /// The maximum total size of a job's payloads and results in bytes, including 128 per part. It is limited
-    /// because reading a job combines all its results.
+    /// The maximum total size of a job's payloads and results in bytes, including 128 bytes of overhead per
+    /// part. The size is limited because reading a job combines all its results.
     public static let jobBytes = 8 << 20
-    /// The fixed number of bytes counted for each part.
+    /// The fixed overhead in bytes that each part adds to a job's size.
     static let jobPartOverhead = 128
     /// The maximum number of concurrently running jobs.
     public static let runningJobs = 10_000

@@ -67,7 +67,7 @@ package struct RenewLease: LeaseAction {
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("id", &id)
-        // The log encodes nil as zero.
+        // In the log entry, a nil time to live is encoded as zero.
         var milliseconds = timeToLive ?? 0
         try f("ttl", &milliseconds, .duration(0...Int64.max))
         timeToLive = milliseconds == 0 ? nil : milliseconds
@@ -76,7 +76,8 @@ package struct RenewLease: LeaseAction {
     package var permission: RequiredPermission { RequiredPermission(.acquire, .leases, id) }
 
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
-        // A shorter time to live can end the lease early, so it needs the permissions to revoke it.
+        // Shortening the time to live can end the lease early, so it requires the same permissions as
+        // revoking the lease.
         if let timeToLive, timeToLive < state.lease(id)?.settings.timeToLive ?? 0 {
             return RevokeLease(id: id).requiredPermissions(in: state, by: authorizer)
         }

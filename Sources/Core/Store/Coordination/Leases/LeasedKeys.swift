@@ -1,8 +1,8 @@
 import Primitives
 
-// Keys attached to leases. Each such key has an index row, which is used to find a lease's keys. After a very
-// large deletion, the index rows are removed incrementally, so an index row is valid only while its key is
-// still attached to the same lease.
+// Keys attached to leases. An index with one row per attached key finds a lease's keys. After a very large
+// deletion the index is cleaned up gradually, so a row counts only if its key is still attached to the same
+// lease.
 
 extension Limits {
     /// If a range deletion removes more leased keys than this, their index rows are removed incrementally by
@@ -77,7 +77,8 @@ extension Keyspace {
         }
     }
 
-    /// Removes the next batch of stale index rows that deleted keys left behind.
+    /// Removes some of the stale rows that deleted keys left in the index of leased keys, starting after
+    /// `last`.
     mutating func sweepLeasedKeys(after last: RowKey) {
         var rows: [RowKey] = []
         coordination.forEach(RowKey(.leasedKey), after: last) { row, _ in
@@ -99,7 +100,7 @@ extension Keyspace {
 
     // MARK: Ending leases
 
-    /// The current version, unretained, of a key whose lease has ended.
+    /// An unretained reference to the current version of a key whose lease has ended.
     @unsafe private struct ExpiringKey {
         let version: Unmanaged<Record>
         let end: LeaseSettings.EndAction
@@ -139,7 +140,7 @@ extension Keyspace {
         return count
     }
 
-    /// Deletes one batch of the `count` keys whose leases ended together.
+    /// Deletes `versions`, a subset of the `count` keys whose leases ended in this command.
     private mutating func delete(_ versions: [Unmanaged<Record>], of count: Int) {
         unsafe current.removeAll(versions)
         let records = unsafe DeletedRecords(versions, endedWithLeases: true)
@@ -147,7 +148,8 @@ extension Keyspace {
         recordChange(deleted: [records], count: count)
     }
 
-    /// Rewrites, without a lease, one batch of the `count` keys whose leases ended together.
+    /// Rewrites `versions` without a lease. They are a subset of the `count` keys whose leases ended in this
+    /// command.
     private mutating func release(_ versions: [Unmanaged<Record>], of count: Int) {
         let records = unsafe DeletedRecords(versions)
         var successors: [Row] = []

@@ -12,8 +12,8 @@ extension Keyspace {
         }
     }
 
-    /// Returns the id of the lease to attach a key to, or nil for none. Creates the lease if it is a
-    /// dedicated one. The caller has already validated the choice.
+    /// Returns the id of the lease to attach a key to, or nil for none. For `.dedicated`, creates a new lease
+    /// for the key. The caller has already validated the choice.
     mutating func leaseID(_ choice: LeaseChoice, for key: UnsafeRawBufferPointer) -> String? {
         switch choice {
         case .existing(let id): id
@@ -23,9 +23,9 @@ extension Keyspace {
         }
     }
 
-    /// Returns the steps with their lease choices resolved to ids. Dedicated leases are created in step
-    /// order. All keys are attached up front, so that a lease does not end when one step removes its last key
-    /// before another step attaches a new one.
+    /// Replaces each put's lease choice with a lease id, creating new per-key leases in step order. All keys
+    /// are attached before any step runs. Otherwise a lease could end when one step removes its last key,
+    /// before a later step attaches another.
     mutating func resolveLeases(of steps: [Transaction.Step]) -> [Transaction.Step] {
         var resolved = steps
         for (index, step) in steps.enumerated() {

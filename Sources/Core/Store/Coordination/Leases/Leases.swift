@@ -112,7 +112,7 @@ extension Keyspace {
     mutating func grantLease(_ settings: LeaseSettings, isPrivate: Bool) -> Lease {
         var id = settings.id
         while id == nil {
-            // A client may have chosen an id that looks like a generated one.
+            // Skip generated ids that are taken: a client may have chosen an id in the same format.
             let generated = "l-" + String(coordination.nextNumber(), radix: 36)
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
@@ -141,7 +141,8 @@ extension Keyspace {
         return lease
     }
 
-    /// Ends leases together with their holds and, at one revision, their keys. Unknown ids are ignored.
+    /// Ends leases, releases the resources (such as locks) held under them, and deletes or detaches their
+    /// keys at one revision. Unknown ids are ignored.
     mutating func endLeases(_ ids: [String], haveExpired: Bool = false) -> (keys: Int, holds: Int) {
         var ended: [Lease] = []
         var holdCount = 0
@@ -163,7 +164,7 @@ extension Keyspace {
         return (endKeys(of: ended), holdCount)
     }
 
-    /// Ends a private lease once nothing is attached to it.
+    /// Ends a private lease (one created implicitly for a key or lock) once nothing is attached to it.
     mutating func endIfUnused(_ id: String) {
         guard let lease = lease(id), lease.isPrivate, coordination.first(RowKey(.leasedKey, id)) == nil,
             coordination.first(RowKey(.leasedHold, id)) == nil

@@ -1,10 +1,12 @@
 public import Primitives
 
-// Time in the replicated state. Replicas would diverge if each used its own clock for expiry, and the
-// leader's wall clock, which commands carry, can jump. Every timeout is therefore a timer: a row with a
-// duration. The leader measures it on its monotonic clock and, on expiry, proposes a command with the timer's
-// number and its own term. Extending a timer gives it a new number, so an in-flight expiry has no effect. A
-// deposed leader's proposal is ignored because its term differs.
+// Replicated timers. Expiry cannot use each replica's own clock (replicas would diverge) or the leader's wall
+// clock (it can jump). Instead, every timeout is a row with a number and a duration. The leader measures the
+// duration on its monotonic clock, and then proposes an expiry command with the timer's number and the
+// leader's term.
+//
+// Extending a timer gives it a new number, so an in-flight expiry has no effect. A deposed leader's expiry is
+// ignored because its term differs.
 
 /// The action to take when a timer expires.
 enum TimerTarget: Equatable, Sendable {
@@ -14,9 +16,9 @@ enum TimerTarget: Equatable, Sendable {
     case sweep(after: RowKey)
     /// The lock waiter in this row times out.
     case lockWait(RowKey)
-    /// The lock delay of the lock in this row ends.
+    /// The lock in this row can be acquired again: the delay after its holder's lease expired has ended.
     case lockDelay(RowKey)
-    /// One hour of the outcome retention period has passed.
+    /// An hour has passed, so old stored outcomes of idempotent requests may expire.
     case outcomes
     /// A queue timer.
     case queue(QueueTimer)
@@ -24,11 +26,11 @@ enum TimerTarget: Equatable, Sendable {
     case barrier(BarrierTimer)
     /// A task timer.
     case task(TaskTimer)
-    /// A schedule may be due.
+    /// A cron schedule may be due to add its task.
     case schedules
     /// A job timer.
     case job(JobTimer)
-    /// The logged message with this number expires from this inbox.
+    /// The message with this number expires from this replicated inbox.
     case message(UInt64, inbox: String)
     /// The group member in this row did not release its revoked partitions in time.
     case revocation(RowKey)
@@ -39,7 +41,8 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
     var target: TimerTarget
     /// The full duration in milliseconds.
     var duration: Int64
-    /// The last recorded remaining time in milliseconds.
+    /// The remaining time in milliseconds, as last recorded by a leader. A new leader resumes the timer from
+    /// this value.
     var remaining: Int64
 
     init(target: TimerTarget, duration: Int64) {
@@ -91,12 +94,12 @@ struct TimerRow: BinaryCodable, Equatable, Sendable {
 
 /// A timer command. Only the leader can propose one.
 public enum TimerCommand: Sendable, Equatable {
-    /// These timers have expired on the clock of this term's leader.
+    /// These timers have expired, as measured by the leader of `term`.
     case fire(term: Term, [UInt64])
     /// Records the remaining time of these timers, so that a later leader can resume them.
     case elapsed(term: Term, [RemainingTime])
-    /// Sets the state machine's time (the latest timestamp in the log) back to the clock of this term's
-    /// leader. Requires ``FormatLevel/timeTurnsBack`` on all members.
+    /// Sets the state machine's time (the latest timestamp in the log) back to the wall clock of the leader
+    /// of `term`. All members must support the format level ``FormatLevel/timeTurnsBack``.
     case rewind(term: Term, to: WallTime)
 
     /// The remaining time of one timer.
@@ -130,7 +133,8 @@ extension Coordination {
         notifications.append(.disarmed(number))
     }
 
-    /// Removes an expired timer and returns its target, or nil if it was already stopped.
+    /// Removes an expired timer and returns the action that it triggers, or nil if the timer was already
+    /// stopped.
     mutating func takeFired(_ number: UInt64) -> TimerTarget? {
         let key = RowKey(.timer, number)
         guard let timer = value(key, as: TimerRow.self) else { return nil }

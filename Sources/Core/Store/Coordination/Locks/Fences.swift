@@ -1,9 +1,9 @@
 package import Primitives
 
-// Fencing tokens (called sequencers in Chubby, OSDI 2006, section 2.4). A lock holder can be paused until the
-// lock passes to another client, and then continue writing. A write can therefore name the tokens that it
-// depends on. They are checked when the write is applied, because only its log position relative to grants
-// and releases determines whether they are current.
+// Fencing tokens (called sequencers in Chubby, OSDI 2006, section 2.4). A lock holder may stall, lose the
+// lock to another client, and then continue writing. To prevent this, a write can name the tokens that it
+// depends on. The tokens are checked when the write is applied, so the check is ordered with all grants and
+// releases in the log.
 
 /// A fencing token that must be current for a command to take effect.
 public struct Fence: Hashable, Sendable {
@@ -17,7 +17,7 @@ public struct Fence: Hashable, Sendable {
 }
 
 extension Limits {
-    /// The maximum number of fences in one command.
+    /// The maximum number of fencing tokens that one command can require.
     public static let fenceCount = 16
 }
 
@@ -38,7 +38,8 @@ extension Keyspace {
         }.filter { allowsReader(RequiredPermission(.read, $0.lock.kind.resourceKind, $0.lock.name)) }
     }
 
-    /// Returns the rejection for a command with these fences, or nil if all their tokens are current.
+    /// Returns nil if all these fencing tokens are current. Otherwise returns the rejection for the command
+    /// that requires them.
     func rejection(of fences: [Fence]) -> Rejection? {
         if isPlanted(.looksAtFirstFence), fences.count > 1 { return rejection(of: [fences[0]]) }
         for fence in fences where !isCurrent(fence) {

@@ -32,8 +32,8 @@ package struct AcquireLock: LockAction {
 
     package var permission: RequiredPermission { RequiredPermission(.acquire, lock) }
 
-    /// Checks the permission on the request's lease here, because ``attachedLease`` is not checked at format
-    /// levels below ``FormatLevel/owners``.
+    /// Requires permissions on both the lock and the request's lease. The lease is included here because the
+    /// generic ``attachedLease`` check is skipped at format levels below ``FormatLevel/owners``.
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
         [permission] + state.requiredPermissions(toAttachTo: request.lease, by: authorizer)
     }
@@ -60,12 +60,13 @@ package struct AcquireLock: LockAction {
         guard row.waiters < Limits.lockWaiters else { throw .lock(.tooManyWaiters(lock)) }
         let waiter = state.coordination.enqueue(request, id, at: time, row)
         if request.lease == nil { state.coordination.setOwner(user, ofWaiter: waiter) }
-        // Only election candidates have priorities, so every other waiter is last in the queue.
+        // Only election candidates have priorities. For locks and semaphores, a new waiter is always last in
+        // the queue.
         return .waiting(position: lock.kind == .election ? state.coordination.position(of: waiter) : last)
     }
 }
 
-/// Releases the hold with this fencing token.
+/// Releases a lock on behalf of the holder with this fencing token.
 package struct ReleaseLock: LockAction {
     package static let code = ActionCode(10, 2)
     package var lock = LockID(.lock, ""), token: UInt64 = 0
@@ -81,8 +82,8 @@ package struct ReleaseLock: LockAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> LockOutcome {
         guard let hold = state.hold(lock, token) else {
-            // Released tokens are not stored. Treat any number issued so far as an already released token,
-            // unless it is the current token of another lock.
+            // Released tokens are not stored, so a repeated release cannot be recognized exactly. Treat any
+            // number issued so far as already released, unless it is the current token of another lock.
             guard token <= state.coordination.lastNumber, !state.coordination.contains(RowKey(token: token))
             else {
                 throw .lock(.notHolder(lock, token: token))
@@ -94,7 +95,7 @@ package struct ReleaseLock: LockAction {
     }
 }
 
-/// Renews the lease of the hold with this fencing token.
+/// Renews the lease of the lock holder with this fencing token.
 package struct RenewLock: LockAction {
     package static let code = ActionCode(10, 3)
     package var lock = LockID(.lock, ""), token: UInt64 = 0
@@ -144,8 +145,8 @@ package struct ProclaimValue: LockAction {
     }
 }
 
-/// Takes a lock from all its holders. A lock or an election passes to the next waiter; a semaphore is
-/// deleted, and its waiters are rejected.
+/// Forcibly releases a lock from all its holders. A lock or an election passes to the next waiter; a
+/// semaphore is deleted, and its waiters are rejected.
 package struct BreakLock: LockAction {
     package static let code = ActionCode(10, 6)
     package var lock = LockID(.lock, "")

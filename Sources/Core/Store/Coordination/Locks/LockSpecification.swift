@@ -1,4 +1,5 @@
-// The state machine specifications of leases and locks, and the transitions that coordination reports.
+// The state machine specifications of leases and locks, and the type that reports state transitions of
+// coordination resources.
 
 public import Primitives
 
@@ -120,20 +121,21 @@ public enum LockCause: String, SpecifiedCause {
 public enum CoordinationTransition: Sendable, Equatable {
     /// The lease with this id began or ended.
     case lease(String, LeaseCause)
-    /// A client acquired, queued for or released a lock. The token is 0 if it has none.
+    /// A client acquired, queued for or released a lock. `token` is the client's fencing token, or 0 if it
+    /// has none.
     case lock(LockID, owner: String, token: UInt64, from: ContenderState, to: ContenderState, LockCause)
     /// A task changed state. The worker is empty and the token is 0 if no claim is involved.
     case task(TaskID, worker: String, token: UInt64, from: TaskState, to: TaskState, TaskCause)
     /// A worker's claim on a job part began or ended.
     case part(
         JobID, part: UInt32, worker: String, token: UInt64, from: PartState, to: PartState, PartCause)
-    /// A group member joined, left, or began or finished a revocation.
+    /// A group member joined, left, or began or finished releasing its revoked partitions.
     case member(
         of: String, GroupMember, from: GroupMemberState, to: GroupMemberState, GroupMemberCause)
 }
 
 extension LockKind {
-    /// The name used in requests.
+    /// The lock kind's name in API requests.
     public var name: String {
         switch self {
         case .lock: "lock"

@@ -1,8 +1,8 @@
 import Primitives
 
-// Waiters are not granted locks in the middle of a command. The command marks the locks that it changes, and
-// their queues are processed after it has ended all its leases. A lock is therefore never granted under a
-// lease that ends in the same command.
+// Locks are granted to waiters only at the end of a command. The command marks each lock that it changes, and
+// those wait queues are processed after all lease removals. A lock is therefore never granted under a lease
+// that ends in the same command.
 
 extension Keyspace {
     /// Grants a lock to an eligible request. If a lease is created for the request, `user` owns that lease.
@@ -32,14 +32,15 @@ extension Keyspace {
         return grant(lock, token, hold)
     }
 
-    /// Ends a hold that is released or revoked.
+    /// Removes a lock's holder because the lock was released or revoked.
     mutating func releaseHold(_ row: RowKey, _ hold: LockHolderRow, _ cause: LockCause) {
         coordination.detachHold(row, of: hold.lease)
         coordination.removeHold(row, hold, cause)
         endIfUnused(hold.lease)
     }
 
-    /// Withdraws the waiter or releases the hold of an abandoned request.
+    /// Undoes a request that the client gave up on: removes it from the wait queue, or releases the lock that
+    /// it acquired.
     mutating func abandonLock(_ row: RowKey) {
         if row.kind == .lockWaiter {
             coordination.removeWaiter(row, .withdrawn)
@@ -121,7 +122,7 @@ extension Coordination {
             .transitioned(.lock(lock, owner: owner, token: token, from: from, to: to, cause)))
     }
 
-    /// Removes a waiter from its queue. `cause` is nil if it is being granted the lock.
+    /// Removes a waiter from its queue. `cause` is nil if the waiter is being granted the lock.
     fileprivate mutating func removeWaiter(_ row: RowKey, _ cause: LockCause?) {
         guard let waiter: LockWaiterRow = value(row) else { return }
         let lock = LockID(of: row)
@@ -152,7 +153,7 @@ extension Coordination {
         removeWaiter(row, cause)
     }
 
-    /// Removes a hold without changing its lease.
+    /// Removes a lock's holder without changing the holder's lease.
     fileprivate mutating func removeHold(_ row: RowKey, _ hold: LockHolderRow, _ cause: LockCause) {
         let lock = LockID(of: row)
         recordTransition(lock, hold.owner, row.lastNumber, from: .holding, to: .outside, cause)
@@ -178,8 +179,8 @@ extension Coordination {
         }
         guard let hold: LockHolderRow = value(row) else { return }
         if delay > 0, lock.kind != .semaphore, var state = self.lock(lock) {
-            // Restart the lock delay with the longer of the running delay and the new one, so that neither is
-            // cut short.
+            // The lock delay blocks new holders after a lease expires. If a delay is already running, restart
+            // it with the longer of the two durations, so that neither is cut short.
             let old = state.delay == 0 ? nil : value(RowKey(.timer, state.delay), as: TimerRow.self)
             disarm(state.delay)
             if old == nil || hold.mode == .write { state.delayedMode = hold.mode }
@@ -189,7 +190,8 @@ extension Coordination {
         removeHold(row, hold, .leaseEnded)
     }
 
-    /// Ends the lock delay that followed a lease's expiry.
+    /// Ends the lock delay, the period after a holder's lease expired during which the lock cannot be
+    /// acquired.
     mutating func endDelay(_ row: RowKey) {
         let lock = LockID(of: row)
         guard var state = self.lock(lock) else { return }

@@ -13,7 +13,8 @@ public struct LockState: Sendable, Equatable {
     public let holderCount: Int
     /// The number of waiters.
     public let waiterCount: Int
-    /// The timer of the lock delay that follows the expiry of a holder's lease, or nil if there is none.
+    /// The timer that keeps the lock unavailable for a while after a holder's lease expired (the lock delay),
+    /// or nil if there is none.
     public let delay: UInt64?
     /// The number of free permits.
     public var available: UInt64 { permits > held ? permits - held : 0 }
@@ -40,7 +41,8 @@ public struct LockQueueEntry: Sendable, Equatable {
 }
 
 extension Keyspace {
-    /// Returns a lock's state. Except for semaphores, it is nil if there is no holder or waiter.
+    /// Returns a lock's state, or nil if it does not exist. A lock or election exists only while it is in
+    /// use; a semaphore exists until it is deleted.
     public func lock(_ lock: LockID) -> LockState? {
         coordination.lock(lock).map { LockState(lock, $0) }
     }
@@ -117,7 +119,7 @@ extension Keyspace {
             available: coordination.lock(lock)?.available ?? 0)
     }
 
-    /// Describes what blocks a request at this queue position.
+    /// Returns the details that explain why a request at this queue position cannot acquire the lock.
     func conflict(_ lock: LockID, position: Int) -> LockConflict {
         LockConflict(
             lock: lock, holder: holders(of: lock, limit: 1).first, position: position,

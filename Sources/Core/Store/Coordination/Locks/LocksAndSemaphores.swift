@@ -1,12 +1,12 @@
 public import Primitives
 
-// Elections and semaphores are kinds of lock: each has holders and a wait queue, and they differ only in
-// their admission rule. The queue is strictly ordered. An admissible request still waits behind earlier
-// waiters, so readers cannot starve a writer, and small requests cannot starve a large one.
+// Elections and semaphores are kinds of lock: each has holders and a wait queue, and they differ only in who
+// may hold them at the same time. A request never overtakes earlier waiters, so readers cannot starve a
+// writer, and small requests cannot starve a large one.
 //
-// Each grant carries a fencing token greater than all earlier ones (Gray and Cheriton 1989 rely on time
-// alone; Chubby, OSDI 2006, section 2.4, calls the token a sequencer). Every hold is attached to a lease and
-// ends with it.
+// Each grant carries a fencing token greater than all earlier ones (a sequencer in Chubby, OSDI 2006, section
+// 2.4; Gray and Cheriton 1989 rely on time alone). Every holder is attached to a lease and loses the lock
+// when the lease ends.
 
 /// The kind of a lock.
 public enum LockKind: UInt8, Sendable, CaseIterable {
@@ -47,13 +47,14 @@ public struct LockRequest: Sendable, Equatable {
     public var mode: LockMode
     /// The number of semaphore permits, or 1 for other kinds.
     public var permits: UInt64
-    /// Candidates with a higher priority are elected first, regardless of waiting time. 0 for other kinds.
+    /// The priority of an election candidate. Higher priorities are elected first, regardless of waiting
+    /// time. 0 for locks and semaphores.
     public var priority: UInt64
-    /// The value that the leader publishes, up to ``Limits/lockValueBytes`` bytes.
+    /// The value that the election's winner publishes, up to ``Limits/lockValueBytes`` bytes.
     public var value: String
-    /// The lease to attach the hold to, or nil to create a private one.
+    /// The lease under which the lock will be held, or nil to create a lease just for this lock.
     public var lease: String?
-    /// The time to live of the private lease in milliseconds. Unused if `lease` is set.
+    /// The time to live in milliseconds of the lease that is created if `lease` is nil.
     public var timeToLive: Int64
     /// How long to wait, in milliseconds. 0 means not at all.
     public var wait: Int64
@@ -75,7 +76,7 @@ public struct LockRequest: Sendable, Equatable {
     }
 }
 
-/// A granted hold on a lock, election or semaphore.
+/// Describes one client's possession of a lock, election or semaphore.
 public struct LockGrant: Sendable, Equatable {
     package let lock: LockID
     /// The fencing token.
@@ -86,9 +87,9 @@ public struct LockGrant: Sendable, Equatable {
     public let mode: LockMode
     /// The number of permits held.
     public let permits: UInt64
-    /// The value that the leader publishes.
+    /// For an election, the value that its leader publishes.
     public let value: String
-    /// The lease that the hold is attached to.
+    /// The lease under which the lock is held.
     public let lease: Lease
     /// The time at which the lock was granted, taken from the leader's timestamp on the log entry.
     public let since: WallTime
@@ -106,15 +107,16 @@ public enum LockOutcome: Sendable, Equatable {
     case waiting(position: Int)
     /// The request waited and then failed for this reason.
     case waitFailed(LockRejection)
-    /// True if the token was current. False if the hold was already released or revoked.
+    /// The result of a release: true if the token was current, false if the lock had already been released or
+    /// revoked.
     case released(Bool)
-    /// The hold's lease was renewed.
+    /// The holder's lease was renewed.
     case renewed(LockGrant)
-    /// The leader's value was updated.
+    /// The value that the election's leader publishes was updated.
     case proclaimed(LockGrant)
     /// The semaphore was created or resized.
     case configured(permits: UInt64, held: UInt64, isNew: Bool)
-    /// The holds were revoked. `waiters` is the number of waiters that were rejected.
+    /// The lock was forcibly released from `holders` holders, and `waiters` waiters were rejected.
     case cleared(holders: Int, waiters: Int)
 }
 
@@ -157,9 +159,10 @@ struct LockRow: BinaryCodable, Equatable {
     var waiters: UInt64 = 0
     /// Whether the lock is held exclusively.
     var isExclusive = false
-    /// The timer of the lock delay that follows the expiry of a holder's lease, or 0 if there is none.
+    /// The timer that keeps the lock unavailable for a while after a holder's lease expired (the lock delay),
+    /// or 0 if there is none.
     var delay: UInt64 = 0
-    /// The mode of the hold that caused the lock delay.
+    /// The lock mode (read or write) of the holder whose expired lease started the `delay` timer.
     var delayedMode = LockMode.write
 
     /// Whether the row has no state and can be removed.
@@ -198,7 +201,7 @@ struct LockWaiterRow: BinaryCodable, Equatable {
     var mode: LockMode
     var permits: UInt64
     var value: String
-    /// The client's lease, or nil to create a private one.
+    /// The lease that the client supplied, or nil to create a lease just for this lock when it is granted.
     var lease: String?
     var timeToLive: Int64
     /// The timer that ends the wait.
@@ -219,14 +222,16 @@ extension LockID {
     /// The name used in row keys, prefixed with a letter for the lock kind.
     private var text: String { String(UnicodeScalar(Self.letter(of: kind))) + name }
 
-    /// The row key that change notifications for this lock use, including changes to its holders and waiters.
+    /// The key of the lock's own row. Changes to the lock's holders and waiters are also notified under this
+    /// key.
     public var row: RowKey { RowKey(.lock, text) }
     var holds: RowKey { RowKey(.lockHolder, text) }
     var queue: RowKey { RowKey(.lockWaiter, text) }
 
     func hold(_ token: UInt64) -> RowKey { RowKey(.lockHolder, text, token) }
 
-    /// Returns a waiter's row key. Waiters sort by descending priority, then by number.
+    /// Returns a waiter's row key. Waiters sort by descending priority, then by sequence number (arrival
+    /// order).
     func waiter(priority: UInt64, _ number: UInt64) -> RowKey {
         var row = RowKey(.lockWaiter, text, UInt64.max - priority)
         row.append(number)
@@ -248,6 +253,6 @@ extension LockID {
 }
 
 extension RowKey {
-    /// Creates the key of the row that maps a fencing token to its hold.
+    /// Creates the key of the row that maps a fencing token to its holder's row.
     init(token: UInt64) { self.init(.lockToken, token) }
 }

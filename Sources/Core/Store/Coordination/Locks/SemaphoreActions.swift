@@ -1,8 +1,9 @@
-// A semaphore is a lock with several permits. It is acquired and released by the actions of locks.
+// A semaphore is a lock with several permits. Clients acquire and release it with the ordinary lock actions.
 
 package import Primitives
 
-/// Creates a semaphore or changes its number of permits, which may be fewer than are held.
+/// Creates a semaphore or changes its number of permits. The new number may be lower than the number
+/// currently held.
 package struct PutSemaphore: LockAction {
     package static let code = ActionCode(10, 5), consumesSpace = true
     package var name = "", permits: UInt64 = 0

@@ -78,8 +78,8 @@ public struct ClusterMembers: Sendable, Equatable {
     /// The members in id order.
     public package(set) var all: [ClusterMember] = []
 
-    /// The maximum number of removed members to keep in the list, so that they can be notified. Those with
-    /// the highest ids are kept.
+    /// Removed members stay in the list so that they can be notified of their removal. At most this many are
+    /// kept: those with the highest ids.
     static let maxRemovedMembers = 64
     /// The maximum number of members.
     static let maxMembers = 1_000

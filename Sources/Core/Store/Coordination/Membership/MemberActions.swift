@@ -6,7 +6,8 @@ enum MemberActions {
     static let all: [any Action.Type] = [BootstrapMembers.self, ChangeMembers.self]
 }
 
-/// Records the initial members that the nodes were started with, once all of them support the member list.
+/// Stores the initial members (those that the nodes were started with) as the replicated member list. It is
+/// proposed once every node's release supports that list.
 package struct BootstrapMembers: Action {
     package static let code = ActionCode(52, 1)
     package var members: [ClusterMember] = []

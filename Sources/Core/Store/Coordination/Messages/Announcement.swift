@@ -3,10 +3,9 @@ package import Primitives
 /// A message that is broadcast to all nodes in log order and does not change the store: total order broadcast
 /// (Cachin, Guerraoui and Rodrigues, section 6.1) on top of the replicated log.
 ///
-/// Each node delivers it when applying the entry. All nodes therefore deliver the same announcements in the
-/// same order, and once one node has delivered an announcement, so does every node that keeps applying the
-/// log. A process does not deliver entries that were applied before it started or that it received only as
-/// part of a snapshot.
+/// Each node delivers the message when it applies the log entry, so all nodes deliver announcements in the
+/// same order. A node misses the entries that were applied before its process started, or that reached it
+/// only as part of a snapshot.
 public struct Announcement: Sendable, Equatable {
     /// The sender's name.
     public var sender: String

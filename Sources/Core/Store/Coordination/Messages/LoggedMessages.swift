@@ -1,9 +1,9 @@
 public import Primitives
 
-// Messages that stay in the replicated state until their recipient consumes them or they expire: logged
-// delivery (Cachin, Guerraoui and Rodrigues, section 2.4.5) on top of the replicated log. They survive a
-// crash of the sender, the recipient and any minority of nodes. All inboxes deliver them in log order. That
-// order is total, and also causal, because a reply is sent only after the original was read from the state.
+// Logged messages stay in the replicated state until their recipient consumes them or they expire (logged
+// delivery: Cachin, Guerraoui and Rodrigues, section 2.4.5). They survive a crash of the sender, the
+// recipient and any minority of nodes. All inboxes deliver in log order, which is total. It is also causal,
+// because a reply can only be sent after the original was applied.
 
 /// A message as it is stored in an inbox.
 public struct LoggedMessage: Sendable, Equatable {
@@ -19,8 +19,8 @@ public struct LoggedMessage: Sendable, Equatable {
     public var body: [UInt8]
     /// Metadata from the sender's node for the recipient's node.
     public var context: [UInt8]
-    /// The times at which the message was sent and expires, by the leader timestamps in the log. They are
-    /// informational; the timer decides when the message expires.
+    /// The times at which the message was sent and will expire, based on the leader's timestamp. They are
+    /// informational: `timer` decides when the message expires.
     public var sentAt: WallTime, expiresAt: WallTime
     /// The timer that expires the message.
     public internal(set) var timer: UInt64 = 0
@@ -28,7 +28,8 @@ public struct LoggedMessage: Sendable, Equatable {
 
 /// A message to store in the replicated inboxes of its recipients.
 public struct OutgoingMessage: Sendable, Equatable {
-    /// A recipient. The sending node validates node names, and the state machine validates participants.
+    /// A message's recipient: a node or a participant (a registered client process). The sending node checks
+    /// that a node exists, and the state machine checks that a participant does.
     public struct Recipient: Sendable, Equatable {
         /// The name of the recipient's inbox.
         public var inbox: String
@@ -52,7 +53,7 @@ public struct OutgoingMessage: Sendable, Equatable {
     /// opaque to the store.
     public var context: [UInt8] = []
 
-    /// Creates a message without a context.
+    /// Creates a message with empty `context` metadata.
     public init(to: [Recipient], sender: String, channel: String, body: [UInt8], timeToLive: Int64) {
         self.to = to
         self.sender = sender
@@ -64,7 +65,7 @@ public struct OutgoingMessage: Sendable, Equatable {
 
 /// The result of sending a message to one recipient.
 public enum LoggedDelivery: Sendable, Equatable {
-    /// The message was stored in the inbox with this number.
+    /// The message was stored in the inbox under this sequence number.
     case stored(UInt64)
     /// The recipient does not exist.
     case unknown
@@ -75,9 +76,9 @@ public enum LoggedDelivery: Sendable, Equatable {
 extension Limits {
     /// The maximum number of recipients of a message.
     public static let messageRecipients = 128
-    /// The maximum size of a message's context in bytes.
+    /// The maximum size in bytes of a message's `context`, the metadata that nodes attach to it.
     public static let messageContextBytes = 512
-    /// The maximum number of logged messages in one inbox.
+    /// The maximum number of messages in one replicated inbox.
     public static let inboxMessages = 10_000
     /// The maximum size of one inbox in bytes, counting bodies, names and row overhead.
     public static let inboxBytes = 16 << 20
@@ -85,7 +86,7 @@ extension Limits {
     public static let messageMilliseconds: Int64 = 30 * 24 * 3_600_000
 }
 
-/// The totals of one inbox.
+/// The message count and size of one replicated inbox.
 struct LoggedInbox: BinaryCodable, Equatable, Sendable {
     var count: UInt64 = 0
     var byteCount: UInt64 = 0
@@ -105,8 +106,8 @@ struct LoggedInbox: BinaryCodable, Equatable, Sendable {
 // MARK: - State machine
 
 extension Keyspace {
-    /// Returns in order up to `limit` messages of an inbox that satisfy the predicate, starting after
-    /// `number`.
+    /// Returns up to `limit` messages of a replicated inbox that satisfy `isIncluded`, in order, starting
+    /// after message `number`.
     public func loggedMessages(
         in inbox: String, after number: UInt64? = nil, limit: Int, where isIncluded: (LoggedMessage) -> Bool
     ) -> [LoggedMessage] {
@@ -126,7 +127,7 @@ extension Keyspace {
         coordination.contains(RowKey(.loggedMessage, inbox, number))
     }
 
-    /// An upper bound on the numbers of all logged messages so far.
+    /// An upper bound on the sequence numbers of all inbox messages stored so far.
     public var lastLoggedNumber: UInt64 { coordination.lastNumber }
 
     /// Returns the number of logged messages in an inbox.

@@ -1,4 +1,4 @@
-// The actions on participants and their logged messages.
+// The actions on participants (registered client processes) and on the messages in their replicated inboxes.
 
 package import Primitives
 
@@ -67,7 +67,7 @@ package struct RegisterParticipant: ParticipantAction {
     }
 }
 
-/// Removes a participant. Its logged messages stay until they expire.
+/// Removes a participant. The messages in its replicated inbox stay until they expire.
 package struct RemoveParticipant: ParticipantAction {
     package static let code = ActionCode(11, 2)
     package var name = ""
@@ -92,7 +92,8 @@ package struct RemoveParticipant: ParticipantAction {
     }
 }
 
-/// Stores a message in the inbox of each recipient. It is rejected only if no inbox accepts it.
+/// Stores a message in the inbox of each recipient. The action is rejected only if no inbox accepts the
+/// message.
 package struct SendLoggedMessage: ParticipantAction {
     package static let code = ActionCode(11, 3), consumesSpace = true
     package var message = OutgoingMessage(to: [], sender: "", channel: "", body: [], timeToLive: 0)

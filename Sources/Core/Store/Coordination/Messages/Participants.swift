@@ -1,7 +1,8 @@
 public import Primitives
 
 // Participants are client processes that register a name so that others can send them messages. One node, the
-// participant's home, keeps its inbox and published state in memory. The rows here record which node that is.
+// participant's home, keeps its inbox and published state in memory. The replicated rows in this file record
+// each participant's home node.
 
 /// A registered client process.
 public struct Participant: Sendable, Equatable {
@@ -9,8 +10,8 @@ public struct Participant: Sendable, Equatable {
     public let name: String
     /// The lease that keeps the registration alive.
     public internal(set) var lease: String
-    /// The name of the node that keeps the participant's inbox and state: the one where it registered or that
-    /// it moved to.
+    /// The name of the participant's home node, which keeps its inbox and published state. It is the node
+    /// where the participant registered, unless the participant has moved.
     public internal(set) var home: String
     /// The time of the registration, taken from the leader's timestamp on the log entry.
     public internal(set) var registeredAt: WallTime
@@ -115,7 +116,7 @@ extension ParticipantOutcome: BinaryCodable {
 }
 
 extension ParticipantRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound

@@ -24,7 +24,8 @@ package struct PutQueue: AuthorizedAction {
     package var permission: RequiredPermission { RequiredPermission(.write, .queues, queue) }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
-        // Undeliverable messages are written to the dead-letter queue.
+        // Also require the permission on the dead-letter queue, because undeliverable messages are written
+        // there.
         [permission] + (settings.deadLetter.map { [permission.scoped(to: $0)] } ?? [])
     }
 
@@ -75,7 +76,8 @@ package struct Enqueue: AuthorizedAction {
     }
 }
 
-/// The id of an enqueued message. `isNew` is false if its dedupe id was already known.
+/// The id of an enqueued message. `isNew` is false if the message was a duplicate of an earlier one with the
+/// same deduplication id.
 package struct EnqueuedMessage: ActionResult, FieldCodable {
     package static let code = ActionCode(15, 2)
     package var id = MessageID(0), isNew = true, revision = Revision.zero
@@ -302,7 +304,8 @@ extension Keyspace {
         return output
     }
 
-    /// Returns the reason that a message cannot be enqueued after `others` more messages, or nil if it can.
+    /// Returns the reason that a message cannot be enqueued, or nil if it can. `others` is the number of
+    /// messages that the same command adds first.
     func rejection(of message: NewMessage, in name: String, after others: Int = 0) -> Rejection? {
         let queue = coordination.queue(name)
         if let queue, let id = message.dedupe, coordination.message(withDedupeID: id, in: queue) != nil {

@@ -30,7 +30,7 @@ extension QueueTimer {
 }
 
 extension QueueRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound: .notFound

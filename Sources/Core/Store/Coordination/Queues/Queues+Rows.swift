@@ -54,8 +54,8 @@ extension QueuedMessage {
 extension Coordination {
     func queue(_ name: String) -> Queue? { value(RowKey(.queue, name)) }
 
-    /// Returns the queue whose messages are stored under the number `batch`, or nil if that queue was purged
-    /// or deleted.
+    /// Returns the queue whose message rows are keyed by the storage number `batch`, or nil if that queue was
+    /// purged or deleted.
     private func queue(ofBatch batch: UInt64) -> Queue? {
         bytes(RowKey(.queueBatch, batch)).flatMap { queue(String(decoding: $0, as: UTF8.self)) }
     }
@@ -73,7 +73,7 @@ extension Coordination {
 
     func message(_ number: UInt64, in queue: Queue) -> QueuedMessage? { value(.message(queue, number)) }
 
-    /// Returns the message of a receipt, or nil if the receipt is no longer valid.
+    /// Returns the in-flight message that a receipt refers to, or nil if the receipt is no longer valid.
     func message(_ receipt: Receipt, in queue: Queue) -> QueuedMessage? {
         guard let message = message(receipt.message, in: queue),
             case .inFlight(let number, _, _, _) = message.state
@@ -84,7 +84,7 @@ extension Coordination {
 
     // MARK: - Messages
 
-    /// Adds a message. The caller stores the queue.
+    /// Adds a message to a queue. The caller must then store the updated `queue`.
     mutating func insert(
         _ number: UInt64, _ message: QueuedMessage, body: [UInt8], into queue: inout Queue, delay: Int64
     ) {
@@ -93,8 +93,8 @@ extension Coordination {
         startTicks(of: &queue)
     }
 
-    /// Makes a message ready, immediately or after a delay. It must not currently be ready, delayed or in
-    /// flight.
+    /// Makes a message ready for delivery, immediately or after a delay. The message must not currently be
+    /// ready, delayed or in flight.
     private mutating func schedule(
         _ number: UInt64, _ message: QueuedMessage, in queue: inout Queue, delay: Int64
     ) {
@@ -131,7 +131,7 @@ extension Coordination {
         }
     }
 
-    /// Removes a message. The caller stores the queue.
+    /// Removes a message from a queue. The caller must then store the updated `queue`.
     mutating func erase(_ number: UInt64, _ message: QueuedMessage, from queue: inout Queue) {
         unschedule(number, message, in: &queue)
         disarm(message.expiryTimer)
@@ -140,7 +140,7 @@ extension Coordination {
         if queue.count == 0 { stopTicks(of: &queue) }
     }
 
-    /// Delivers messages and stores the queue.
+    /// Delivers ready messages to a consumer, and stores the updated queue row.
     mutating func receive(
         from queue: inout Queue, maximum: Int, visibility: Int64?, consumer: String, id: RequestID
     ) -> [ReceivedMessage] {
@@ -184,8 +184,8 @@ extension Coordination {
         set(.message(queue, number), message)
     }
 
-    /// Requeues an in-flight message. Returns true if it has used all its attempts. The caller stores the
-    /// queue.
+    /// Requeues an in-flight message. Returns true if the message has used all its delivery attempts. The
+    /// caller must then store the updated `queue`.
     mutating func requeue(
         _ number: UInt64, _ message: QueuedMessage, to queue: inout Queue, delay: Int64, at time: WallTime
     ) -> Bool {
@@ -225,8 +225,8 @@ extension Coordination {
         if first(.inFlightMessages(request)) == nil { untrackRequest(request) }
     }
 
-    /// Requeues the messages of a receive whose response never reached the client, without counting the
-    /// attempt.
+    /// Requeues the messages of a receive request whose response never reached the client. The delivery does
+    /// not count as an attempt.
     mutating func abandonReceive(_ inFlightMessages: RowKey) -> Bool {
         var count = 0
         for key in keys(inFlightMessages) {
@@ -278,15 +278,15 @@ extension Coordination {
         (queue.tickTimer, queue.dropTimer) = (0, 0)
     }
 
-    /// Restarts the retention period of all messages. The caller stores the queue.
+    /// Restarts the retention period of all messages. The caller must then store the updated `queue`.
     mutating func restartRetention(of queue: inout Queue) {
         stopTicks(of: &queue)
         queue.firstTick = queue.tick
         if queue.count > 0 { startTicks(of: &queue) }
     }
 
-    /// Drops the messages that are older than the retention period, measured from the end of the tick (a
-    /// sixteenth of that period) in which they arrived. Stores the queue.
+    /// Drops the messages that are older than the retention period, and stores the updated queue row. Age is
+    /// measured in ticks of a sixteenth of that period, so a message may be kept up to one tick longer.
     private mutating func dropExpired(of queue: inout Queue) {
         let keys = keys(.messages(queue), limit: Limits.sweepCount)
         var count = 0
@@ -306,7 +306,7 @@ extension Coordination {
 
     // MARK: - Purging and deletion
 
-    /// Removes all messages and stores the queue. Returns the number of messages.
+    /// Removes all messages and stores the updated queue row. Returns the number of messages removed.
     mutating func purge(_ queue: inout Queue) -> Int {
         let count = queue.count
         guard count > 0 else { return 0 }

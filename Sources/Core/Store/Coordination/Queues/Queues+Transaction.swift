@@ -14,7 +14,8 @@ extension Transaction.Step {
 }
 
 extension Keyspace {
-    /// Returns the index and rejection of the first queue step that would fail after the steps before it.
+    /// Simulates the queue steps in order. Returns the index and rejection of the first one that would fail,
+    /// or nil if all would succeed.
     func queueRejection(of steps: [Transaction.Step]) -> (place: Int, StepRejection)? {
         var (receipts, added): (Set<Receipt>, [String: Int]) = ([], [:])
         for (index, step) in steps.enumerated() {

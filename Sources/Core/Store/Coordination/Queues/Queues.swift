@@ -3,8 +3,9 @@ package import Primitives
 // Message queues with at-least-once delivery. A received message is hidden from other consumers until its
 // visibility timeout ends. If it is not acknowledged by then, it returns to its old position.
 //
-// A queue's messages are stored under a separate number, its batch. Purging or deleting a queue only replaces
-// or removes that number. The old messages disappear immediately, and their rows are removed incrementally.
+// Message rows are keyed by a storage number (`Queue.batch`), not by the queue's name. Purging or deleting a
+// queue only replaces or removes that number, so the messages disappear at once. Their rows are removed
+// gradually.
 
 /// A queue's configuration. Durations are in milliseconds.
 package struct QueueSettings: FieldCodable, Equatable {
@@ -19,7 +20,8 @@ package struct QueueSettings: FieldCodable, Equatable {
     package var maximumAttempts: UInt32 = 0
     package var deadLetter: String?
     package var maximumLength = 100_000
-    /// Messages are dropped after this time, plus at most a sixteenth of it.
+    /// How long messages are kept, in milliseconds. A message may be dropped up to a sixteenth of this period
+    /// late.
     package var retention: Int64 = 0
     package var order = Order.fifo
     package init() {}
@@ -54,7 +56,8 @@ public struct NewMessage: FieldCodable, Equatable {
     package var delay: Int64 = 0
     /// The message is dropped after this many milliseconds. Zero means never.
     package var timeToLive: Int64 = 0
-    /// A later message with the same dedupe id is not enqueued while the queue still stores that id.
+    /// The deduplication id. A later message with the same id is not enqueued while the queue still remembers
+    /// the id.
     package var dedupe: String?
     package init() {}
 
@@ -156,19 +159,20 @@ package struct Queue: FieldCodable, Equatable, BinaryCodable {
     package internal(set) var name = "", settings = QueueSettings()
     /// The number of messages in each state.
     package internal(set) var ready = 0, inFlight = 0, delayed = 0
-    /// Totals since the queue was created. `dead` counts messages that used all their attempts, `dropped`
-    /// counts the dead messages that were discarded for lack of a dead-letter queue, and `expired` counts
-    /// messages that expired.
+    /// Message totals since the queue was created. `dead`: used all their delivery attempts. `dropped`: dead
+    /// and discarded, because there was no dead-letter queue. `expired`: removed for their age.
     package internal(set) var dead: UInt64 = 0, dropped: UInt64 = 0, expired: UInt64 = 0
     package internal(set) var createdAt = WallTime(milliseconds: 0)
 
-    /// Distinguishes the queue from earlier ones with the same name.
+    /// A unique number that distinguishes the queue from deleted queues with the same name.
     var number: UInt64 = 0
-    /// The number that the queue's message rows are stored under. Purging the queue replaces this number.
+    /// The storage number that prefixes the keys of the queue's message rows. Purging the queue replaces this
+    /// number, which makes the old rows unreachable.
     var batch: UInt64 = 0
     /// The number of stored dedupe ids.
     var idCount = 0
-    /// The number of sixteenths of the retention period that have passed while the queue had messages.
+    /// A coarse clock for message retention. While the queue has messages, it is incremented every sixteenth
+    /// of the retention period.
     var tick: UInt64 = 0
     /// The value of `tick` when the retention period was last restarted. Older messages are treated as if
     /// they arrived at this tick.
@@ -256,13 +260,14 @@ extension QueuedMessage.State: BinaryCodable {
     }
 }
 
-/// The target of a queue timer.
+/// The event that a queue timer triggers when it expires.
 enum QueueTimer: Equatable, Sendable {
     /// A message's delay or visibility timeout ends.
     case message(batch: UInt64, number: UInt64)
     /// A message's time to live expires.
     case expire(batch: UInt64, number: UInt64)
-    /// A sixteenth of the retention period has passed.
+    /// A sixteenth of the queue's retention period has passed, so its retention clock (`Queue.tick`)
+    /// advances.
     case tick(batch: UInt64)
     /// Continues dropping old messages where the previous command stopped.
     case drop(batch: UInt64)
@@ -289,7 +294,7 @@ extension Limits {
     public static let receiveBytes = 1 << 20
     /// The upper limit of all queue and message durations in milliseconds: 365 days.
     public static let queueMilliseconds: Int64 = 365 * 86_400_000
-    /// The approximate maximum number of obsolete rows that one command removes.
+    /// The approximate maximum number of obsolete rows, such as purged messages, that one command removes.
     static let sweepCount = 512
     /// The number of intervals (ticks) into which a queue's retention period is divided.
     static let ticks: UInt64 = 16

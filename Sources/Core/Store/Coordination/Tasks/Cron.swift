@@ -27,7 +27,8 @@ public struct Cron: Sendable, Equatable {
             }
         }
 
-        /// The names of the values, starting with the lowest.
+        /// The names that this field accepts in place of numbers, such as `jan` or `sun`, starting with the
+        /// lowest value.
         var names: [String] {
             switch self {
             case .minute, .hour, .day: []
@@ -112,7 +113,7 @@ public struct Cron: Sendable, Equatable {
         let first = try value(ends[0], field)
         guard ends.count == 2 else { return first...first }
         var last = try value(ends[1], field)
-        // A week may end with Sunday, but "0-0" is Sunday alone.
+        // In a weekday range such as "5-0", the final 0 means Sunday (7). "0-0" is only Sunday.
         if field == .weekday, last == 0, first > 0 { last = 7 }
         guard first <= last else { throw .field(field, "the range '\(text)' ends before it begins") }
         return first...last
@@ -174,7 +175,7 @@ public struct Cron: Sendable, Equatable {
         return matchesEitherDay ? day || weekday : day && weekday
     }
 
-    /// Returns the first matching minute of a day at or after `start`.
+    /// Returns the first matching minute of the day at or after `start`. Both are counted from midnight.
     private func minute(from start: Int) -> Int? {
         for hour in start / 60..<24 where matches(hour, .hour) {
             let minutes = sets[0] & ~0 << UInt64(hour == start / 60 ? start % 60 : 0)
@@ -200,7 +201,8 @@ extension Limits {
 
 // MARK: - Binary encoding
 
-// The parsed fields are stored with the text, so that all releases compute the same times.
+// The encoding stores the parsed fields as well as the text, so that releases with different parsers compute
+// the same times.
 extension Cron: BinaryCodable {
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
         text = try reader.string()

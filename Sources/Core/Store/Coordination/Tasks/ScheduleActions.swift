@@ -17,7 +17,8 @@ package struct PutSchedule: TaskAction {
 
     package var permission: RequiredPermission { RequiredPermission(.write, .schedules, name) }
 
-    /// The schedule will add tasks on behalf of the caller.
+    /// Also requires the permission to add the task, because the schedule will add tasks on the caller's
+    /// behalf.
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
         [permission, AddTask(plan.task).permission]
     }

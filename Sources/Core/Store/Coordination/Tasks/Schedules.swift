@@ -1,9 +1,10 @@
 public import Primitives
 
-// Schedules add tasks periodically. They follow the leader timestamps in the log, which never decrease, so no
-// minute fires twice across leader or clock changes. One timer serves all schedules. The timer fires when the
-// next schedule is expected to be due, and at least every minute, because clocks can jump forward and timers
-// do not run while all nodes are down.
+// Schedules add tasks periodically, like cron. Their clock is the leader timestamps in the log, which never
+// decrease, so a leader or clock change cannot make a minute fire twice.
+//
+// All schedules share one timer, set for the next due time. It also fires at least once a minute, because
+// clocks can jump forward and timers do not run while all nodes are down.
 
 /// The definition of a schedule: a task and the times at which to add it.
 public struct SchedulePlan: Sendable, Equatable {
@@ -39,7 +40,7 @@ public struct Schedule: Sendable, Equatable {
     public internal(set) var next: WallTime
     /// The most recently added task.
     public internal(set) var last: Added?
-    /// The number of runs that were skipped, because the previous task was unfinished or there was no space.
+    /// The number of runs that were skipped, because the previous task was unfinished or the store was full.
     public internal(set) var skipped: UInt64 = 0
 }
 
@@ -48,11 +49,13 @@ extension Limits {
     public static let schedules = 10_000
     /// The maximum size of a scheduled task's payload in bytes.
     public static let schedulePayloadBytes = 64 << 10
-    /// The maximum number of schedules that fire in one command. The rest follow immediately.
+    /// The maximum number of schedules that fire in one command. Any others that are due fire in the next
+    /// command.
     static let schedulesPerCommand = 64
     /// The maximum interval between checks for due schedules, in milliseconds.
     static let scheduleMilliseconds: Int64 = 60_000
-    /// The minimum interval after a check that found nothing due, which happens when a clock was set back.
+    /// The minimum delay in milliseconds before checking again after the timer fired but no schedule was due.
+    /// That happens when a clock was set back.
     static let earlyScheduleMilliseconds: Int64 = 250
 }
 
@@ -107,9 +110,9 @@ extension Coordination {
 }
 
 extension Coordination {
-    /// Recomputes the due times after the state machine's time was set back by `error` milliseconds to
-    /// `time`. A run that already happened early is not repeated, unless the schedule missed other runs in
-    /// between.
+    /// Recomputes the schedules' due times after a clock that was `error` milliseconds ahead was set back to
+    /// `time`. A run that the fast clock triggered early is not repeated, unless the jump also skipped other
+    /// runs.
     mutating func rewindSchedules(to time: WallTime, by error: Int64) {
         var schedules: [Schedule] = []
         forEach(RowKey(.schedule)) { _, value in
@@ -155,8 +158,8 @@ extension Keyspace {
         guard let next = schedule.plan.times.next(after: time) else { return coordination.remove(due) }
         schedule.next = next
         let isBusy = schedule.last.flatMap { coordination.task($0.task) }?.state.isFinal == false
-        // These tasks bypass the nodes' admission control, so the state machine must check for full memory
-        // itself.
+        // Nodes reject client writes when memory is full, but scheduled tasks are added inside the state
+        // machine. Check the memory here instead.
         if !(isBusy && schedule.plan.skipsOverlap), !coordination.budget.isMemoryFull,
             case .added(let id, _, _)? = try? AddTask(schedule.plan.task).apply(in: &self, for: .none)
         {

@@ -27,7 +27,7 @@ extension TaskOutcome: ActionResult {
     }
 }
 
-/// Adds a task, unless its dedupe id is known.
+/// Adds a task, unless a stored task already has the same deduplication id.
 package struct AddTask: TaskAction {
     package static let code = ActionCode(8, 1), consumesSpace = true
     package var task = NewTask(kind: "")
@@ -166,8 +166,8 @@ package struct CancelTask: TaskAction {
 }
 
 extension RequiredPermission {
-    /// Returns this permission restricted to the kind of the given task. If the task does not exist, returns
-    /// the permission unchanged, because the absence of a task is not secret.
+    /// Returns this permission narrowed to the kind of task `id`. If the task does not exist, returns the
+    /// permission unchanged, because there is no kind to check and nothing to hide.
     fileprivate func scoped(toTask id: TaskID, in state: Keyspace) -> RequiredPermission {
         state.task(id).map { scoped(to: $0.kind).concealed } ?? self
     }
@@ -264,8 +264,8 @@ package struct CompleteTask: ClaimedTaskAction {
         try f("result", &result, .bytes(0...Limits.taskResultBytes))
     }
 
-    /// Returns whether storing the result grows the state. If a cache budget is set it does not, because a
-    /// new result evicts an old one.
+    /// Returns whether storing the task's result grows the state. If a cache budget (a memory limit for
+    /// finished tasks) is set, the state does not grow, because the new result evicts an old one.
     package func usesReserve(in state: Keyspace) -> Bool {
         !state.coordination.budget.isSet && !result.isEmpty
     }

@@ -7,7 +7,7 @@ package import Primitives
 public struct TaskBatch: Sendable, Equatable {
     /// A task in a batch.
     public struct Item: Sendable, Equatable {
-        /// The task. Its own `after` list refers to tasks that already exist.
+        /// The task to add. `task.after` lists only dependencies on tasks that exist before the batch.
         public var task: NewTask
         /// The indices of the batch items that this one depends on, sorted and unique.
         public var after: [Int]
@@ -55,8 +55,8 @@ public struct TaskBatch: Sendable, Equatable {
         (self.items, self.order) = (items, order)
     }
 
-    /// Finds a cycle. Every blocked item depends on another blocked item, so following those dependencies
-    /// must loop.
+    /// Returns a dependency cycle among the items that the topological sort left blocked. Each of them
+    /// depends on another blocked item, so following those dependencies must loop.
     private static func findCycle(in items: [Item], blockers: [Int]) -> [Int] {
         var path: [Int] = []
         var next = blockers.firstIndex { $0 > 0 }

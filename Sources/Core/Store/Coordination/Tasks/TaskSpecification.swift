@@ -45,7 +45,7 @@ public enum TaskState: String, SpecifiedState {
     /// Whether this is a terminal state.
     public var isFinal: Bool { [.completed, .failed, .cancelled].contains(self) }
 
-    /// The state's number in the binary encoding and in `TaskCounts`.
+    /// The state's number in the binary encoding, which is also its index in `TaskCounts`.
     var ordinal: Int {
         switch self {
         case .absent: 0

@@ -45,7 +45,7 @@ extension NewTask: BinaryCodable {
 }
 
 extension FieldVisitor {
-    /// A field of at most `maxCount` names in strictly ascending order.
+    /// Visits a field that holds at most `maxCount` names, in strictly ascending order.
     mutating func sortedNames(_ field: String, _ names: inout [String], maxCount: Int) throws(Failure) {
         try hidden(&names)
         let isAscending = zip(names, names.dropFirst()).allSatisfy { $0 < $1 }

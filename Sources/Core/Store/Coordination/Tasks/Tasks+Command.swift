@@ -1,10 +1,10 @@
 import Primitives
 
-// The admission of new tasks, and reads of tasks and workers.
+// Checks whether new tasks can be added, and reads tasks and workers.
 
 extension Keyspace {
-    /// Returns the stored task that has the same dedupe id as `new`, if any. With authentication, tasks of
-    /// other kinds are ignored, because permissions are granted per task kind.
+    /// Returns the stored task that has the same deduplication id as `new`, if any. When authentication is
+    /// enabled, only tasks of the same kind match, because the caller may have no permission on other kinds.
     func existingTask(as new: NewTask) -> TaskRecord? {
         guard let dedupe = new.dedupe,
             let row = coordination.bytes(.taskDedupe(dedupe, of: new.kind))
@@ -52,7 +52,7 @@ extension Rejection {
 // MARK: - Reads
 
 extension Keyspace {
-    /// Returns the task with this id, or nil if it does not exist or the reader may not see it.
+    /// Returns the task with this id, or nil if it does not exist or the calling user may not see it.
     public func task(_ id: TaskID) -> TaskRecord? {
         guard let task = coordination.task(id) else { return nil }
         return authorizedReader == nil || allowsReader(RequiredPermission(.read, .tasks, task.kind))
@@ -107,7 +107,7 @@ extension Keyspace {
     /// Returns the number of tasks that a registered worker has claimed.
     public func claimCount(of worker: String) -> Int { coordination.claimCount(of: worker) }
 
-    /// Returns the workers that the reader may see in name order, starting after `cursor`.
+    /// Returns the workers that the calling user may see, in name order, starting after `cursor`.
     public func workers(after cursor: String? = nil, limit: Int) -> [Worker] {
         var workers: [Worker] = []
         coordination.forEach(RowKey(.worker), after: cursor.map { RowKey(.worker, $0) }) { _, value in

@@ -22,15 +22,15 @@ extension Coordination {
         recordFinished(of: task)
     }
 
-    /// Adds a finished task to the retention index.
+    /// Adds a finished task to the index that determines when finished tasks are removed.
     mutating func recordFinished(of task: TaskRecord) {
         leaveLane(of: task)
         var bytes = TaskParts.all.reduce(0) { sum, part in
             sum + (task.parts.contains(part) ? self.bytes(.part(part, of: task.id))?.count ?? 0 : 0)
         }
         if budget.isSet {
-            // Also count the task's own row and dedupe id: labels, dependencies and that id can be larger
-            // than the result.
+            // Also charge the task's main row and deduplication id to the memory budget. Labels, dependencies
+            // and the id can be larger than the result.
             bytes += self.bytes(.task(task.id))?.count ?? 0
             bytes += task.dedupe.map { $0.utf8.count + RowFootprint.rowOverhead } ?? 0
         }
@@ -43,7 +43,8 @@ extension Coordination {
         if areTooManyFinished { pruneFinishedTasks() }
     }
 
-    /// Notifies a task's dependents that it succeeded or failed, a bounded number per call.
+    /// Notifies the tasks that depend on task `id` that it succeeded or failed. One call handles a bounded
+    /// number of them, and a timer continues with the rest.
     mutating func notifyDependents(of id: TaskID, succeeded: Bool, at time: WallTime) {
         var work = [(id: id, succeeded: succeeded)]
         var remaining = Limits.sweepCount
@@ -85,8 +86,8 @@ extension Coordination {
         Int(taskCounts.finishedBytes) + taskCounts.finished * 3 * (RowFootprint.rowOverhead + 16)
     }
 
-    /// Whether the finished tasks exceed their limits. The cache budget never evicts the newest finished
-    /// task, because a client may be about to read its result.
+    /// Whether the finished tasks exceed their count or size limits. The memory budget never evicts the
+    /// newest finished task, because a client may be about to read its result.
     private var areTooManyFinished: Bool {
         taskCounts.finished > Limits.finishedTasks
             || taskCounts.finishedBytes > UInt64(Limits.finishedTaskBytes)

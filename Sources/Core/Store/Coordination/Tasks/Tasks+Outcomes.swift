@@ -79,7 +79,7 @@ extension ClaimedTask: BinaryCodable {
 }
 
 extension TaskRejection: BinaryCodable {
-    /// The rejection's category.
+    /// The general category of this rejection, such as not found or conflict.
     var status: OutcomeStatus {
         switch self {
         case .notFound, .workerNotFound, .scheduleNotFound: .notFound

@@ -2,7 +2,7 @@ import Primitives
 
 // Task rows and their updates. Each transition touches a few rows, each in logarithmic time.
 
-/// The tasks of one kind that require the same labels.
+/// A lane: the set of tasks that have the same kind and require the same worker labels.
 struct TaskLane: Sendable, Equatable {
     /// The number that the lane's ready tasks are indexed under.
     var number: UInt64
@@ -42,7 +42,7 @@ extension RowKey {
             .followed(by: UInt64(clamping: task.due.milliseconds)).followed(by: task.id.number)
     }
 
-    /// The due time in a key of the ready index, in milliseconds.
+    /// The task's due time in milliseconds, if this is a key in the index of ready tasks.
     var dueTime: Int64 { bytes.dropFirst(17).prefix(8).reduce(0) { $0 << 8 | Int64($1) } }
 
     static func dependents(_ id: TaskID) -> RowKey { RowKey(.taskDependent, id.number) }
@@ -55,7 +55,8 @@ extension RowKey {
     /// kind already has the same dedupe id.
     static func taskDedupe(_ id: String, of kind: String) -> RowKey { RowKey(.kindDedupe, kind, id.utf8) }
 
-    /// Encodes the tasks that a request has claimed, for its `request` row.
+    /// Packs the numbers of the tasks that a request claimed into a row key. That key is stored as the value
+    /// of the request's `request` row.
     fileprivate static func taskClaim(_ tasks: [UInt64]) -> RowKey {
         tasks.reduce(RowKey(.taskClaim)) { $0.followed(by: $1) }
     }
@@ -77,8 +78,8 @@ extension Coordination {
         if taskCounts == TaskCounts() { remove(key) } else { set(key, taskCounts) }
     }
 
-    /// Stores a task field that has a row of its own, or removes it if `bytes` is empty. The caller stores
-    /// the task's main row.
+    /// Stores a large task field (such as the payload) in its own row, or removes that row if `bytes` is
+    /// empty. The caller must then store the updated `task`.
     mutating func set(_ part: TaskParts, of task: inout TaskRecord, _ bytes: [UInt8]) {
         if !bytes.isEmpty {
             set(.part(part, of: task.id), bytes: bytes)
@@ -111,7 +112,7 @@ extension Coordination {
                 .task(task.id, worker: holder.0, token: holder.1, from: from, to: task.state, cause)))
     }
 
-    /// Wakes the claims that wait for a task of this kind or of any kind.
+    /// Wakes the requests that are waiting to claim a task of this kind or of any kind.
     private mutating func wakeWaiters(_ kind: String) {
         notifications.append(.changed(RowKey(.taskLane, kind)))
         notifications.append(.changed(RowKey(.taskLane)))
@@ -137,7 +138,8 @@ extension Coordination {
             leave(claim.request, task.id)
             if claim.isRegistered {
                 remove(RowKey(.workerClaim, claim.worker, task.id.number))
-                // The worker has free capacity again and may be waiting to claim.
+                // The worker now has capacity for another task, so wake the requests that are waiting to
+                // claim one.
                 wakeWaiters(task.kind)
             }
             return claim.worker
@@ -146,7 +148,7 @@ extension Coordination {
         return nil
     }
 
-    /// Removes a task from the record of the request that claimed it.
+    /// Removes a task from the stored list of tasks that `request` claimed.
     private mutating func leave(_ request: RequestID, _ task: TaskID) {
         guard let row = row(of: request), row.kind == .taskClaim else { return }
         let rest = row.claimedTaskNumbers.filter { $0 != task.number }
@@ -231,7 +233,8 @@ extension Coordination {
 
     // MARK: - Claims
 
-    /// Claims the highest-ranked ready tasks that match the requested kinds and the worker's labels.
+    /// Claims ready tasks that match the requested kinds and the worker's labels, by highest priority and
+    /// then earliest due time.
     mutating func claimTasks(
         for name: String, kinds: [String], maximum: Int, id: RequestID, at time: WallTime
     ) -> [ClaimedTask] {
@@ -321,8 +324,8 @@ extension Coordination {
         claim.timer = arm(.task(.claim(task.id.number)), milliseconds: task.timeout)
     }
 
-    /// Ends a claim whose holder did not respond. The task returns to its old position, or fails if no
-    /// attempts remain.
+    /// Takes a task back from a worker that stopped responding. The task returns to its old queue position,
+    /// or fails if no attempts remain.
     private mutating func reclaim(_ task: inout TaskRecord, _ cause: TaskCause, at time: WallTime) {
         guard task.attempts < task.maximumAttempts else {
             return finish(&task, .failed(cause == .timedOut ? .timedOut : .workerGone), cause, at: time)
@@ -420,8 +423,8 @@ extension Coordination {
 }
 
 extension RowKey {
-    /// Returns whether the ready task with this index key is claimed before the task with the key `other`.
-    /// The comparison skips the row kind and lane number, so it also orders tasks of different kinds.
+    /// Compares two keys of the ready-task index: returns whether this key's task should be claimed first. It
+    /// skips the 9-byte prefix (row kind and lane number), so tasks of different kinds can be compared.
     fileprivate func isBefore(_ other: RowKey) -> Bool {
         bytes.dropFirst(9).lexicographicallyPrecedes(other.bytes.dropFirst(9))
     }

@@ -21,7 +21,7 @@ public struct TaskID: Hashable, Comparable, Sendable, CustomStringConvertible {
         guard text == description else { return nil }
     }
 
-    /// `t-` and the number.
+    /// The id as text: `t-` followed by the number.
     public var description: String { "t-\(number)" }
 
     /// Orders older tasks first.
@@ -54,7 +54,7 @@ public struct NewTask: Sendable, Equatable {
     public var maximumAttempts: UInt32 = 3
     /// How long a claim lasts without a heartbeat, in milliseconds.
     public var timeout: Int64 = 30_000
-    /// A later task with the same dedupe id is not added while this one is retained.
+    /// The deduplication id. A later task with the same id is not added while this task is retained.
     public var dedupe: String?
 
     /// Creates a task with default settings.
@@ -98,7 +98,8 @@ public enum TaskFailure: Sendable, Equatable {
 public struct TaskRecord: Sendable, Equatable {
     /// A task's state with its associated data.
     public enum Status: Sendable, Equatable {
-        /// The task waits for a timer, if it is nonzero, and for `blockers` dependencies.
+        /// The task waits for its start timer (0 if there is none) and for `blockers` unfinished
+        /// dependencies.
         case waiting(timer: UInt64, blockers: UInt32)
         /// The task can be claimed.
         case ready
@@ -134,7 +135,7 @@ public struct TaskRecord: Sendable, Equatable {
     public internal(set) var due: WallTime
     /// The task's status.
     public internal(set) var status: Status
-    /// The number of claims so far, excluding released ones.
+    /// The number of times that the task has been claimed, not counting claims that the worker released.
     public internal(set) var attempts: UInt32 = 0
     /// The time at which the task finished, taken from the leader's timestamp on the log entry.
     public internal(set) var finishedAt: WallTime?
@@ -175,7 +176,7 @@ public struct Worker: Sendable, Equatable {
 
 /// The result of a task, worker or schedule command.
 public enum TaskOutcome: Sendable, Equatable {
-    /// The task's id and state. `isNew` is false if its dedupe id was already known.
+    /// The task's id and state. `isNew` is false if a task with the same deduplication id already existed.
     case added(TaskID, TaskState, isNew: Bool)
     /// The claimed tasks. Empty if no matching task is ready or the worker is at capacity.
     case claimed([ClaimedTask])
@@ -191,9 +192,9 @@ public enum TaskOutcome: Sendable, Equatable {
     case cancelled(TaskID)
     /// The worker is registered.
     case registered(Worker, isNew: Bool)
-    /// The worker was removed, and this many claims ended.
+    /// The worker was removed. `claims` is the number of tasks that it had claimed.
     case removed(String, claims: Int)
-    /// The results of a batch, in request order.
+    /// The results of adding a batch of tasks, in request order.
     case addedMany([AddedTask])
     /// The schedule was created or updated.
     case scheduled(Schedule, isNew: Bool)
@@ -254,9 +255,9 @@ public struct TaskCounts: Sendable, Equatable {
     var counts = [UInt64](repeating: 0, count: TaskState.allCases.count)
     /// The total size of finished tasks in bytes.
     public internal(set) var finishedBytes: UInt64 = 0
-    /// A counter that advances several times per retention period of finished tasks.
+    /// A coarse clock for expiring finished tasks. It is incremented several times per retention period.
     var tick: UInt64 = 0
-    /// The timer of the next tick, or zero if there is none.
+    /// The timer that next increments `tick`, or zero if there is none.
     var tickTimer: UInt64 = 0
     /// The timer that continues removing finished tasks, or zero if there is none.
     var dropTimer: UInt64 = 0
@@ -273,7 +274,7 @@ public struct TaskCounts: Sendable, Equatable {
     public var finished: Int { self[.completed] + self[.failed] + self[.cancelled] }
 }
 
-/// The target of a task timer.
+/// The event that a task timer triggers when it expires.
 enum TaskTimer: Equatable, Sendable {
     /// A claim times out.
     case claim(UInt64)
@@ -281,7 +282,7 @@ enum TaskTimer: Equatable, Sendable {
     case start(UInt64)
     /// Continues notifying a task's dependents where the previous command stopped.
     case dependents(UInt64, succeeded: Bool)
-    /// The periodic timer that ages finished tasks expires.
+    /// A periodic tick that advances the clock by which finished tasks expire.
     case tick
     /// Continues removing finished tasks where the previous command stopped.
     case drop
@@ -290,8 +291,8 @@ enum TaskTimer: Equatable, Sendable {
 extension Limits {
     /// The maximum size of a task's payload in bytes.
     public static let taskPayloadBytes = 1 << 20
-    /// The maximum size of a result in bytes. Results are retained for later reads, and a thousand of this
-    /// size fit in the retention limit.
+    /// The maximum size of a task's result in bytes. About a thousand results of this size fit in
+    /// ``finishedTaskBytes``.
     public static let taskResultBytes = 128 << 10
     /// The maximum size of a progress report or failure reason in bytes.
     public static let taskReportBytes = 4_096
@@ -299,21 +300,21 @@ extension Limits {
     public static let taskLabels = 16
     /// The maximum number of dependencies of a task.
     public static let taskDependencies = 64
-    /// The maximum number of kinds in one claim.
+    /// The maximum number of task kinds that one claim request may list.
     public static let taskKinds = 64
-    /// The maximum number of tasks that one claim returns. Their payloads are also limited to
-    /// ``receiveBytes``, unless there is only one.
+    /// The maximum number of tasks that one claim request returns. If it returns more than one, their total
+    /// payload size is also limited to ``receiveBytes``.
     public static let taskClaims = 100
     /// The maximum number of attempts of a task.
     public static let taskAttempts: UInt32 = 1_000
     /// The maximum number of unfinished tasks.
     public static let taskCount = 1_000_000
-    /// The maximum number of distinct combinations of kind and labels among unfinished tasks. A claim for any
-    /// kind scans them all.
+    /// The maximum number of distinct combinations of kind and labels among unfinished tasks. It is limited
+    /// because a claim request that accepts any kind scans all combinations.
     public static let taskLanes = 1_024
     /// The maximum number of registered workers.
     public static let workers = 65_536
-    /// The maximum capacity of a worker.
+    /// The maximum number of tasks that a worker can be configured to hold at a time.
     public static let workerCapacity = 1_000
     /// The maximum number of finished tasks to retain. The newest are kept.
     public static let finishedTasks = 100_000

@@ -1,8 +1,7 @@
 import Consensus
 import Primitives
 
-/// Thesis, figure 3.1: "currentTerm: latest term server has seen (initialized to 0 on first boot, increases
-/// monotonically)"; "commitIndex […] increases monotonically"; "lastApplied […] increases monotonically". A
+/// Raft thesis, figure 3.1: `currentTerm`, `commitIndex` and `lastApplied` each increase monotonically. A
 /// crash may lose only state that was not durable.
 final class MonotonicTerms: Invariant {
     static let name = "I2"

@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 /// Thesis 3.6.1: "the voter denies its vote if its own log is more up-to-date than that of the candidate",
-/// comparing the last entries by term and then by index. A log never becomes less up to date, so the check
-/// compares the candidate's log with the voter's log as it was before the step in which it voted.
+/// comparing the last entries by term and then by index. The check uses the voter's log from before the step
+/// in which it voted. That is safe, because a log never becomes less up to date.
 final class ElectionRestriction: Invariant {
     static let name = "I4"
     static let summary = "No node votes for a candidate whose log is less up to date than its own."
@@ -22,8 +22,8 @@ final class ElectionRestriction: Invariant {
             // That vote affects no election, so it is not checked.
             let isIdle = node.before.abstains && node.now.vote == node.now.leader
             if isNew, !isIdle, let vote = node.now.vote, vote != node.id { try check(node, vote) }
-            // A node that abstains (because it may have lost state) defers vote requests until it may vote,
-            // so keep its requests.
+            // Forget the node's vote requests once it has handled them. A node that abstains (because it may
+            // have lost state) defers its replies, so its requests are kept.
             if !requests.isEmpty, !node.now.abstains { requests.removeAll { $0.node == index } }
         default: break
         }

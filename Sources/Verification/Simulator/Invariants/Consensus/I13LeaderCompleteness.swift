@@ -8,8 +8,8 @@ final class LeaderCompleteness: Invariant {
     static let summary =
         "A new leader's log contains every entry committed in earlier terms."
     let eventKinds: SimulationEventKinds = [.elected, .firstCommitted]
-    /// The commit index reached in each term. It is tracked per term because delayed votes may elect a leader
-    /// in an old term, and that leader need not have entries committed in later terms.
+    /// The commit index reached in each term. Delayed votes may elect a leader in an old term, and that
+    /// leader need not have the entries committed in later terms.
     private var commits: [(upTo: LogIndex, term: Term)] = []
 
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {

@@ -31,8 +31,8 @@ final class MatchIndexIsAccurate: Invariant {
         throws(Violation)
     {
         var old = known[node.index]?.matches.updateValue(peer.match, forKey: peer.id) ?? .zero
-        // The match index may drop for a follower that lost its disk, or that just started and cannot rule
-        // out such a loss. That follower tells the leader, which sends the log again.
+        // The match index may drop if the follower lost its disk, or has just started and cannot rule that
+        // out. The follower then asks the leader to send the log again.
         let hasJoined = observations.configurations.first?.configuration.contains(peer.id) == false
         if let follower = observations.node(peer.id),
             follower.hasLostState || follower.incarnation > 1 || hasJoined
@@ -45,9 +45,9 @@ final class MatchIndexIsAccurate: Invariant {
         try require(
             peer.next > peer.match,
             "\(node.name) has a next index for \(peer.id) that is not above its match index: \(peer)")
-        // Skip a follower in a later term, which may have truncated the entries, and one with a faulty disk,
-        // which may have lost them. An acknowledgement sent before a disk loss may arrive late; it remains
-        // valid while the follower abstains from voting.
+        // Check that the follower holds the matched entries. Skip a follower in a later term (it may have
+        // truncated them) or with a faulty disk (it may have lost them). An acknowledgement sent before a
+        // disk loss stays valid while the follower abstains from voting.
         guard peer.match > old, let follower = observations.node(peer.id), !follower.hasSilentDiskFault,
             follower.now.term == node.now.term
         else { return }

@@ -1,10 +1,10 @@
 import Consensus
 import Primitives
 
-/// Thesis, chapter 4: majorities of different configurations must not be able to elect two leaders in one
-/// term. So every quorum of one node's configuration must intersect every quorum of another's. Nodes that
-/// lack a committed change are exempt, because each of their quorums contains a node that has the change and
-/// will not vote for them. Checked when a node starts or changes its configuration.
+/// Thesis, chapter 4: two configurations must not be able to elect two leaders in one term, so every quorum
+/// of one node's configuration must intersect every quorum of another's. A node that lacks a committed
+/// membership change is exempt, because it cannot win an election. Checked when a node starts or changes its
+/// configuration.
 final class QuorumsIntersect: Invariant {
     static let name = "I29"
     static let summary = "Any two quorums that nodes could use at the same time have a node in common."
@@ -39,8 +39,8 @@ final class QuorumsIntersect: Invariant {
 
     private func holdsLastChange(_ node: NodeGhost, _ observations: ClusterObservations) -> Bool {
         let last = observations.configurations.last?.index ?? .zero
-        // Compare checksums rather than log lengths, because the node may have a former leader's entries at
-        // or beyond the index of the last membership change.
+        // Test whether the node has the last committed membership change. Compare checksums rather than log
+        // lengths, because the node may hold a former leader's entries at that index.
         return node.now.commit >= last
             || node.memory.chain(at: last) == observations.committedLog.chain(at: last)
     }

@@ -14,8 +14,8 @@ final class OneChangeAtATime: Invariant {
     func handle(_ event: SimulationEvent, _ observations: ClusterObservations) throws(Violation) {
         guard case .logged(let index, let change) = event, !change.configurations.isEmpty else { return }
         let node = observations.nodes[index]
-        // A follower may receive in one message several changes that the leader committed in sequence, so
-        // count only those that no node has committed.
+        // Count only membership changes that no node has committed. A follower may receive several already
+        // committed changes in one message.
         let open = node.configurations.filter {
             $0.index > max(node.now.commit, observations.committedLog.lastIndex)
         }

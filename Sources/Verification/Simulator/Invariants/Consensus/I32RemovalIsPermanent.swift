@@ -2,8 +2,8 @@ import Consensus
 import Primitives
 
 /// Thesis 4.2.3: a removed server "will not receive heartbeats, so it will time out and start new elections".
-/// To prevent that, Parley notifies a removed node, which then stays silent. A removed node's id is never
-/// reused, so that its votes and acknowledgements cannot count for another node.
+/// Parley instead notifies a removed node, which must then stay silent. Its id is never reused, so its votes
+/// and acknowledgements cannot count for another node.
 final class RemovalIsPermanent: Invariant {
     static let name = "I32"
     static let summary =
@@ -46,7 +46,7 @@ final class RemovalIsPermanent: Invariant {
         case .append, .heartbeat, .installSnapshot: break
         default: return
         }
-        // Messages queued before the removal was applied may still be sent.
+        // The leader may still send a removed node messages that were queued before the removal was applied.
         guard node.now.role == .leader, message.term == node.now.term,
             let agreed = observations.members(at: node.now.applied), !agreed.contains(message.to),
             let members = observations.source?.configuration(of: node.index)

@@ -25,9 +25,8 @@ final class TransferBlocksWrites: Invariant {
 }
 
 /// Thesis 6.2: "a leader in Raft steps down if an election timeout elapses without a successful round of
-/// heartbeats to a majority of its cluster". The leader tests for a quorum at each heartbeat, so it may step
-/// down one heartbeat interval late by its own clock. The invariant is checked on every eighth event loop
-/// iteration of a leader.
+/// heartbeats to a majority of its cluster". One extra heartbeat interval is allowed, because the leader
+/// tests its quorum only at heartbeats. Checked on every eighth event loop iteration of a leader.
 final class LeadersCheckQuorum: Invariant {
     static let name = "quorum"
     static let summary = "A leader that has not heard from a quorum for an election timeout steps down."

@@ -80,7 +80,8 @@ struct BarrierModel {
         var name: String
         var settings: BarrierSettings
         var generation: UInt64 = 1
-        /// The members that have arrived, in order. Empty if the barrier stays open.
+        /// The members that have arrived, in order. Empty once a single-use barrier has been released and
+        /// stays open.
         var arrivedMembers: [Member] = []
         /// The most recently released generation, its members, and how many of them have left.
         var released: UInt64 = 0
@@ -154,8 +155,8 @@ struct BarrierModel {
         }
     }
 
-    /// Handles leases that ended in the same log entry. If several of them belonged to members of one
-    /// barrier, the model accepts whichever member the store reports as having broken the barrier.
+    /// Handles leases that ended in the same log entry. A member whose lease ends breaks its barrier. If
+    /// several members qualify, the model accepts whichever one the store reports.
     mutating func end(leases: Set<String>, reported: (String) -> BarrierBreak.Cause?) {
         for name in barriers.keys {
             guard var barrier = barriers[name] else { continue }

@@ -37,7 +37,7 @@ struct CoordinationGhost: Sendable {
     /// The keys that the simulated coordination clients write, each with its lease.
     var keys: [[UInt8]: String?]
 
-    /// Whether the entry is a timer command from the leader, such as one that expires timers or records their
+    /// Whether the entry is the leader's timer command, for example one that expires timers or saves their
     /// remaining time.
     var isFiring: Bool { if case .coordinate(.timers) = command.operation { true } else { false } }
 
@@ -86,8 +86,8 @@ struct CoordinationGhost: Sendable {
         }
     }
 
-    /// Matches operation codes 8 to 11 in a command with an empty principal: leased puts, coordination
-    /// commands, and commands with an idempotency key or a fence.
+    /// Whether an encoded command is a coordination command, a leased put, or has an idempotency key or a
+    /// fence. These have operation codes 8 to 11, at byte 26 if the principal is empty.
     private static func isCoordination(_ payload: [UInt8]) -> Bool {
         payload.count > 26 && payload[25] == 0 && (8...11).contains(payload[26])
     }
@@ -130,9 +130,9 @@ extension ClusterObservations {
 }
 
 extension StoreGhost.Applied {
-    /// The outcome of executing the command. Nil if the command was not executed: it was a retry that got the
-    /// stored response, or it was rejected for cancellation, a reused idempotency key or a stale fencing
-    /// token.
+    /// The outcome of executing the command; nil if it was not executed. That is the case for a retry that
+    /// got the stored response, and for a command rejected as cancelled, for a reused idempotency key or for
+    /// a stale fencing token.
     var ownOutcome: Outcome? {
         switch outcome {
         case .replayed, .rejected(.cancelled), .rejected(.keyReused), .rejected(.fenceStale), nil: nil

@@ -145,7 +145,7 @@ final class NoEarlyExpiry: DurationInvariant {
         }
     }
 
-    /// Checks the leases that a timer firing expired.
+    /// Checks that the leases which a timer command expired did not expire early.
     private func checkExpiredLeases(_ ghost: CoordinationGhost, _ now: EntryTime) throws(Violation) {
         let liveLeases = Set(ghost.leases.map(\.id))
         for (id, span) in leases.sorted(by: { $0.key < $1.key }) where !liveLeases.contains(id) {
@@ -158,8 +158,8 @@ final class NoEarlyExpiry: DurationInvariant {
                 delay.mode = hold.mode
                 if let old = lockDelays[lock.state.lock] {
                     if hold.mode == .read { delay.mode = old.mode }
-                    // If the lock has no active delay, the earlier delay has ended, so use this holder's
-                    // mode.
+                    // If the store shows no active lock delay, any earlier delay has ended, so record this
+                    // holder's lock mode instead of the earlier one.
                     delay.mode = lock.state.delay == nil ? hold.mode : delay.mode
                 }
                 lockDelays[lock.state.lock] = delay

@@ -5,10 +5,11 @@ import Replication
 import Store
 
 /// Timers eventually fire. Every node tracks every timer, so that any future leader can fire it, and no
-/// deadline is further away than the timer's duration. Once the cluster has healed, a timer must fire within
-/// its duration, on a clock up to 5% slow, after the latest of: being armed, the last leader becoming ready
-/// (it may restart timers), and the last commit stall (such as a quorum waiting for a snapshot). One more
-/// second is allowed for a lost firing and another for other delays.
+/// deadline is further away than the timer's duration.
+///
+/// Once the cluster has healed, a timer must fire within its duration. The time counts from the latest of:
+/// the timer being set, the last leader becoming ready, and the last commit stall. The check allows for a
+/// clock that is 5% slow, plus one second for a lost timer command and one for other delays.
 final class TimersFire: Invariant {
     static let name = "I38"
     static let summary =

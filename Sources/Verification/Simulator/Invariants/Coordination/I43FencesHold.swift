@@ -3,9 +3,9 @@ import NodeCore
 import Primitives
 import Store
 
-/// A fenced command is applied if all its tokens are held at its position in the log, and otherwise changes
-/// nothing. So a delayed write with an old token never takes effect after the lock has changed hands, and the
-/// current holder's writes are never rejected. ``LocksMatchModel`` checks the holders themselves.
+/// A command with fencing tokens is applied only if all the tokens are current at its position in the log;
+/// otherwise it changes nothing. So a former holder's delayed write never takes effect, and the current
+/// holder's writes are never rejected. ``LocksMatchModel`` checks who holds each lock.
 final class FencesHold: Invariant {
     static let name = "I43"
     static let summary =

@@ -18,7 +18,8 @@ final class QueueDelivery: CoordinationInvariant {
         /// The receipt of the last delivery.
         var receipt: Receipt?
         var request = RequestID.none
-        /// Whether the last delivery was abandoned and may not count as an attempt.
+        /// Whether the receiver disconnected before the last delivery reached it, in which case that delivery
+        /// might not count as an attempt.
         var mayBeUncounted = false
         var isDelayed: Bool
         /// The index of the last delivery.

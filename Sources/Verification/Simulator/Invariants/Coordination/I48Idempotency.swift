@@ -120,8 +120,8 @@ final class IdempotencyHolds: Invariant {
     }
 }
 
-/// Cancelling a request returns either its outcome or a guarantee that it will never be applied, and that
-/// guarantee holds.
+/// Cancelling a request either returns the request's outcome or promises that it will never be applied. This
+/// invariant checks that promise.
 final class CancelledIsNeverApplied: Invariant {
     static let name = "I49"
     static let summary =

@@ -4,8 +4,9 @@ import Primitives
 import Store
 
 /// After every committed entry, barriers, their parties and their responses match ``BarrierModel``. A
-/// generation is released exactly when its last party arrives. A repeated arrival counts once. All waiters
-/// are notified together, in arrival order. When a party's lease ends, the generation breaks for all parties.
+/// generation (one round of the barrier) is released exactly when its last party arrives, and a repeated
+/// arrival counts once. All waiters are notified together, in arrival order. If a party's lease ends, the
+/// round fails for all parties.
 final class BarriersMatchModel: CoordinationInvariant {
     static let name = "I50"
     static let summary =

@@ -13,7 +13,7 @@ final class TasksMatchModel: CoordinationInvariant {
         + "order, after its dependencies, and never again once finished."
     private var model = TaskModel()
     private var leases: Set<String> = []
-    /// The last task of each schedule.
+    /// The last task that each cron schedule created.
     private var lastOf: [String: TaskID] = [:]
     /// The highest number assigned to a task or a claim.
     private var lastNumber: UInt64 = 0
@@ -98,7 +98,8 @@ final class TasksMatchModel: CoordinationInvariant {
         case let delete as DeleteSchedule:
             lastOf[delete.name] = nil
             return
-        // A schedule has no effect until it fires, and simulated clients do not add tasks in bulk.
+        // Other actions need no modelling: a schedule has no effect until it fires, and simulated clients do
+        // not add tasks in bulk.
         default: return
         }
         try require(

@@ -3,10 +3,10 @@ import NodeCore
 import Primitives
 import Store
 
-/// Timeouts never expire early in the simulator's true time (``TimedSpan``), whatever happens to wall clocks.
-/// This covers claims on tasks and job parts since their last heartbeat, task delays and retry backoff, a
-/// group member's TTL and revocation time, and the TTL of inbox messages. I37 covers claims that end with
-/// their worker's lease.
+/// Work timeouts never expire early in the simulator's true time (``TimedSpan``), whatever happens to wall
+/// clocks. This covers the claim timeouts of tasks and job parts, task delays and retry backoff, a group
+/// member's TTL and its time to release partitions, and the TTL of inbox messages. Invariant I37 covers
+/// claims that end with their worker's lease.
 final class NoEarlyWorkExpiry: DurationInvariant {
     static let name = "I52"
     static let summary =
@@ -73,8 +73,8 @@ final class NoEarlyWorkExpiry: DurationInvariant {
         case (let claim as ClaimTasks, .claimed(let tasks)):
             let lease = work?.workers.first { $0.name == claim.worker }?.lease
             for task in tasks {
-                // A node that was down during the delay uses the task's wall-clock due time instead, so check
-                // only tasks that are not yet due by that time.
+                // A task may also become ready at its wall-clock due time, if a node was down during its
+                // delay. So check the delay only for tasks that are not yet due by the wall clock.
                 let due = work?.tasks.first { $0.id == task.id }?.due
                 if let delay = delays.removeValue(forKey: task.id), let work, due ?? work.time > work.time {
                     try require(delay, elapsedAt: now, "the delay of \(task.id)")

@@ -3,9 +3,9 @@ import NodeCore
 import Primitives
 import Store
 
-/// After every committed entry, each inbox holds the logged messages sent to it, in log order, except those
-/// that were taken or have expired. So no message is lost or duplicated, and all inboxes agree on the order.
-/// I52 checks that messages do not expire early.
+/// After every committed entry, each inbox holds the messages sent to it through the Raft log, in log order,
+/// except those that were consumed or have expired. So no message is lost or duplicated, and all inboxes
+/// agree on the order. Invariant I52 checks that messages do not expire early.
 final class MessagesInOneOrder: CoordinationInvariant {
     static let name = "I53"
     static let summary =

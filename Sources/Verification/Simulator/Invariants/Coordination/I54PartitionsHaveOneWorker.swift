@@ -2,10 +2,12 @@ import Primitives
 import Store
 
 /// No two clients work on the same partition at once, provided that they follow the group protocol
-/// (``Store``, "Groups"). A member works only on its assigned partitions, and stops revoked ones before it
-/// acknowledges the assignment. It stops everything once its TTL has passed since its last successful
-/// request, or the revocation time since its last acknowledgement, on a clock up to 5% slower than the
-/// leader's. The check uses only client responses and their times, not node state.
+/// (``Store``, "Groups"). The check uses only client responses and their times.
+///
+/// Under that protocol, a member works only on its assigned partitions, and stops revoked ones before it
+/// acknowledges the assignment. It stops all work once its TTL has passed since its last successful request,
+/// or the revocation timeout since its last acknowledgement. Its clock may be up to 5% slower than the
+/// leader's.
 final class PartitionsHaveOneWorker: Invariant {
     static let name = "I54"
     static let summary =
@@ -69,7 +71,7 @@ final class PartitionsHaveOneWorker: Invariant {
         switch (action, outcome.output(GroupOutcome.self)) {
         case (let join as JoinGroup, .joined(let reported, _, let isNew)?):
             var member = members[join.worker] ?? Member()
-            // A new member has no partitions to release.
+            // A new member has no partitions to release, so joining counts as acknowledging its assignment.
             if isNew { member.acknowledged = invoked }
             if isNew || now > end(of: member) { member.active = [] }
             member.generation = reported.generation
@@ -85,7 +87,7 @@ final class PartitionsHaveOneWorker: Invariant {
         }
     }
 
-    /// Returns the time at which a member must stop unless it gets another response.
+    /// Returns the time at which a group member must stop working unless it gets another response.
     private func end(of member: Member) -> Instant {
         guard let acknowledged = member.acknowledged else { return .zero }
         return min(

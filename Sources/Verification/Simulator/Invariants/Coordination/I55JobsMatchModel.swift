@@ -110,7 +110,8 @@ final class JobsMatchModel: CoordinationInvariant {
         guard let job = jobs[id] else { return .notFound(id) }
         let part = job.parts[Int(number)]
         if let result = part.result {
-            // A worker that missed the response may retry.
+            // Completing the part again with the same token succeeds, because the worker may have missed the
+            // first response.
             if action is CompletePart, result.token == token { return nil }
             return .partDone(id, part: number)
         }

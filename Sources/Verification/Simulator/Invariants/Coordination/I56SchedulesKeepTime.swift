@@ -3,10 +3,10 @@ import NodeCore
 import Primitives
 import Store
 
-/// A schedule adds a task when the wall-clock time recorded in the log reaches a scheduled minute, and then
-/// becomes due at the next scheduled minute. So no occurrence fires twice, regardless of leader changes and
-/// clock adjustments. The recorded time is the highest that any leader has written, unless a leader
-/// explicitly moves it back. I51 checks the added task.
+/// A cron schedule adds a task when the wall-clock time recorded in the log reaches a scheduled minute, and
+/// then waits for the next such minute. No occurrence fires twice, despite leader changes and clock
+/// adjustments. The recorded time is the highest that any leader has written, unless a leader explicitly
+/// moves it back. Invariant I51 checks the added task.
 final class SchedulesKeepTime: CoordinationInvariant {
     static let name = "I56"
     static let summary = "A schedule adds at most one task per occurrence, and never early."

@@ -1,11 +1,10 @@
 import Primitives
 import Store
 
-/// No two clients believe at the same time that they are the leader or hold an exclusive lock, provided that
-/// each stops within its TTL of its last successful request, and before it releases. Like
-/// ``PartitionsHaveOneWorker``, the check uses only client responses and their times. It excludes locks that
-/// were forcibly cleared, since the holder is not notified, and locks under named leases, which other clients
-/// can revoke.
+/// No two clients believe at the same time that they hold an exclusive lock or leadership. A client is
+/// assumed to stop believing so before it releases, and at most one TTL after its last successful request.
+/// The check uses only client responses and their times. It skips locks that were forcibly cleared or held
+/// under a named lease, because other clients can end those without the holder knowing.
 final class HoldersStopInTime: Invariant {
     static let name = "I57"
     static let summary =

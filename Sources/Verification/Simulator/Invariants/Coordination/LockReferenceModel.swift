@@ -87,7 +87,7 @@ struct LockReferenceModel {
         leases[id] = nil
     }
 
-    /// Registers a worker, participant or group member with a private lease.
+    /// Registers a worker, participant or group member, and creates the lease that belongs to it alone.
     mutating func register(_ name: String, under id: String) {
         leases[id] = Lease(isPrivate: true, deletes: true, lockDelay: 0)
         registered[name] = id

@@ -106,7 +106,8 @@ struct TaskModel {
         guard let position = index(of: id) else { return .rejected(.coordination(.task(.notFound(id)))) }
         let task = tasks[position]
         if task.token == token {
-            // A worker that missed the response may retry.
+            // Repeating the command with the same token succeeds, because the worker may have missed the
+            // first response.
             if action is CompleteTask, task.state == .completed {
                 return .coordinated(.task(.completed(id)))
             }

@@ -10,8 +10,8 @@ struct WorkGhost: Sendable {
     /// The wall-clock time recorded in the log as of this entry.
     var time: WallTime
 
-    /// Returns nil if the command is unrelated to tasks. If an unrelated command wrongly changes tasks, the
-    /// check after the next task command detects the change.
+    /// Returns nil if the command is unrelated to tasks. Should such a command change tasks by mistake, the
+    /// check after the next task command detects it.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any TaskAction: break
@@ -46,13 +46,13 @@ struct JobGhost: Sendable {
     }
 }
 
-/// The state of logged messages after an entry.
+/// The inbox messages in the replicated state after an entry.
 struct InboxGhost: Sendable {
     /// The messages in each inbox that the clients use, in delivery order.
     var messages: [String: [LoggedMessage]]
     var participants: [Participant]
 
-    /// Returns nil if the command is unrelated to logged messages.
+    /// Returns nil if the command is unrelated to inbox messages.
     init?(after command: Command, _ keyspace: borrowing Keyspace) {
         switch command.operation {
         case .coordinate(.act(let action)) where action.value is any ParticipantAction: break

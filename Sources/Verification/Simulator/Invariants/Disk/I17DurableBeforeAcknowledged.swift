@@ -6,7 +6,7 @@ import Store
 import WAL
 
 /// An acknowledged write survives a simultaneous power failure on all nodes. For about one response in forty,
-/// the check forks each node's disk as a power failure would leave it, runs the real recovery code, and
+/// the check copies each node's disk as a power failure would leave it, runs the real recovery code, and
 /// requires a majority to hold the entry.
 final class DurableBeforeAcknowledged: Invariant {
     static let name = "I17"
@@ -57,8 +57,8 @@ final class DurableBeforeAcknowledged: Invariant {
     private func holds(
         _ node: NodeGhost, _ index: LogIndex, _ observations: ClusterObservations, _ source: any NodeSource
     ) -> (isHeld: Bool, text: String) {
-        // A minority of disks may be faulty. For a faulty disk, use the state that it reported as durable
-        // rather than its actual contents.
+        // The simulation may corrupt a minority of disks. For such a disk, use the state that it reported as
+        // durable rather than its actual contents.
         if node.hasSilentDiskFault || node.lost != nil {
             return (node.holds(index, of: observations.committedLog), "has a bad disk")
         }

@@ -15,7 +15,7 @@ final class DurableBeforeSent: Invariant {
         var durable = node.disk.term
         switch message.body {
         case .voteRequest(let request) where request.isPreVote: durable = durable.next
-        // A granted pre-vote carries the term that the candidate would start.
+        // A granted pre-vote carries the candidate's future term, which this node need not have persisted.
         case .voteResponse(let response) where response.isPreVote && response.granted: durable = message.term
         default: break
         }
@@ -28,7 +28,7 @@ final class DurableBeforeSent: Invariant {
         )
         guard case .appendResponse(let response) = message.body,
             case .matched(let index) = response.outcome,
-            // A queued response may belong to an earlier term.
+            // Skip a response that was queued in an earlier term.
             message.term == node.now.term
         else { return }
         try require(
@@ -39,8 +39,8 @@ final class DurableBeforeSent: Invariant {
             """
         )
         guard let leader = observations.leaders[message.term].map({ observations.nodes[$0] }),
-            // Compare logs only while the leader still leads that term. After a restart it may have a shorter
-            // log, and it ignores the response.
+            // Compare with the leader's log only while it still leads that term. A restarted leader may have
+            // a shorter log, and ignores the response anyway.
             leader.now.role == .leader, leader.now.term == message.term, leader.isAlive,
             leader.memory.base.index <= index
         else { return }

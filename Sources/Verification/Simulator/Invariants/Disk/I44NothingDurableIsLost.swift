@@ -4,12 +4,12 @@ import Primitives
 import Replication
 import WAL
 
-/// A restart recovers everything that was durable, plus a prefix of the disk writes in flight at the crash:
-/// some complete writes, then some entries of the next write. Recovery truncates a torn tail and nothing
-/// before it. Nodes with faulty disks are exempt, because other nodes must hold the data that they lost.
+/// A restart recovers everything that was durable, plus a prefix of the disk writes in flight at the crash.
+/// Recovery truncates a torn tail and nothing before it. Nodes with faulty disks are exempt; the other nodes
+/// must hold the data that they lost.
 ///
-/// The check also samples a running node's disk as a power failure would leave it. The log that the real
-/// recovery code reads must contain everything reported as durable.
+/// The check also occasionally copies a running node's disk as a power failure would leave it. The real
+/// recovery code must find everything on it that was reported as durable.
 final class NothingDurableIsLost: Invariant {
     static let name = "I44"
     static let summary =
@@ -80,7 +80,8 @@ final class NothingDurableIsLost: Invariant {
             }
             persist.apply(to: &disk)
         }
-        // A snapshot from the leader became durable, and the log was reset to follow it.
+        // The remaining valid case: a snapshot from the leader became durable, and the log was reset to start
+        // after it.
         guard log.lastIndex == log.base.index else { return false }
         return log.base.index > node.disk.log.lastIndex
             || node.disk.log.chain(at: log.base.index) != log.baseChain

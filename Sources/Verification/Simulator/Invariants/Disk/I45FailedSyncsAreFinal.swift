@@ -10,7 +10,8 @@ final class FailedSyncsAreFinal: Invariant {
     static let summary =
         "After a log sync fails, the process reports nothing more as durable and exits."
     let eventKinds: SimulationEventKinds = [.started, .disk, .tick]
-    /// For each node, the number of failed log syncs, and the incarnation and time of the last failure.
+    /// For each node, the number of failed log syncs (`seen`), and the process incarnation and time of the
+    /// last failure (`failed`).
     private var seen: [Int: Int] = [:]
     private var failed: [Int: (life: Int, at: Instant)] = [:]
 

@@ -5,8 +5,8 @@ import Replication
 import Store
 
 /// A leader that is low on disk space and cannot transfer leadership rejects writes that consume space, and
-/// reports them as definitely not applied. I3, I17 and I17m check that such a node does not acknowledge or
-/// vote without persisting, and V6 checks that it recovers.
+/// reports them as definitely not applied. Other invariants check that such a node does not acknowledge or
+/// vote without persisting (I3, I17, I17m), and that it recovers (V6).
 final class FullDisksRejectWrites: Invariant {
     static let name = "I46"
     static let summary =

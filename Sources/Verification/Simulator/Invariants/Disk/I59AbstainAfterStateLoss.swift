@@ -1,9 +1,9 @@
 import Consensus
 import Primitives
 
-/// Raft assumes that nodes remember their votes and acknowledged entries. A node that may have lost state
-/// must abstain until it has caught up. The simulation engine, which knows each disk's contents, ensures that
-/// no node regains its vote too early.
+/// Raft assumes that nodes remember their votes and acknowledged entries, so a node that may have lost state
+/// must abstain from voting until it has caught up. The simulation engine, which knows each disk's contents,
+/// itself ensures that no node regains its vote too early.
 final class AbstainAfterStateLoss: Invariant {
     static let name = "I59"
     static let summary =

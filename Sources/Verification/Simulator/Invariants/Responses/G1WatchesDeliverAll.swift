@@ -5,12 +5,12 @@ import Store
 import WatchProtocol
 import Watches
 
-/// Every simulated node serves watches, and a few consumers move between nodes, resuming from their last
-/// known revision. Each must receive every committed change since it started, exactly once, in order and
-/// grouped by revision, or else a compaction notice.
+/// A watch client receives every committed change since it started, exactly once, in order and grouped by
+/// revision, or else a compaction notice. A few such clients ("consumers") move between nodes, resuming from
+/// their last known revision.
 ///
-/// Consumers are outside the simulation and do not affect the run. They read at varying speeds and lose
-/// unread data when their node dies.
+/// Consumers do not affect the simulated run. They read at varying speeds and lose unread data when their
+/// node dies.
 final class WatchesDeliverAll: Invariant {
     static let name = "G1"
     static let summary =

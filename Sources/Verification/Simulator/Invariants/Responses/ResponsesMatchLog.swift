@@ -58,8 +58,8 @@ final class ResponsesMatchLog: Invariant {
         }
     }
 
-    /// Checks the final outcome of a request that had to wait. A lock may have been renewed before the grant
-    /// was reported.
+    /// Checks the final outcome of a request that had to wait. A lock grant is compared only by lock, token
+    /// and owner, because it may have been renewed before it was reported.
     private func check(
         _ reported: CoordinationOutcome, settling request: RequestID, _ context: String,
         _ observations: ClusterObservations

@@ -28,8 +28,8 @@ final class RevisionsAreConsecutive: Invariant {
     ) throws(Violation) {
         let expected =
             switch applied.outcome {
-            // A coordination command may or may not create a revision, because ending a lease deletes the
-            // lease's keys.
+            // A coordination command may or may not create a revision (ending a lease deletes its keys), so
+            // accept the store's revision.
             case .coordinated?: applied.state.revision
             case .replayed?, nil: before.revision
             case let outcome?: outcome.revision ?? before.revision

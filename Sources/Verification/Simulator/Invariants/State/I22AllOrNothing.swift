@@ -62,7 +62,8 @@ final class AllOrNothing: Invariant {
         }
     }
 
-    /// Checks the revisions written by the last entry, which the store still shows.
+    /// Checks the key revisions that the last entry wrote. Only the last entry is checked, because later
+    /// entries could overwrite its keys.
     private func checkLast(_ index: LogIndex, _ observations: ClusterObservations) throws(Violation) {
         guard case .batch(let results, let revision)? = observations.store.applied(at: index)?.outcome,
             let entry = observations.committed(index), let command = try? Command(decoding: entry.payload),

@@ -2,9 +2,9 @@ import Consensus
 import Primitives
 import Store
 
-/// A command's effect depends only on the command and the state. One entry in 64 is applied again to a copy
-/// of the prior state. Both runs are in one process and share Swift's hash seed, so this check cannot detect
-/// a dependence on that seed. Running a simulation in two processes tests for that.
+/// A command's effect depends only on the command and the state. To check this, one entry in 64 is applied
+/// again to a copy of the prior state. A dependence on Swift's per-process hash seed is not detected here,
+/// but by running a simulation in two processes.
 final class ApplyingIsDeterministic: Invariant {
     static let name = "I24"
     static let summary = "Applying an entry to the same state twice gives the same result."

@@ -2,9 +2,8 @@ import Consensus
 import Primitives
 import Store
 
-/// A store restored from a checkpoint applies later entries exactly like one that applied the whole log. So
-/// the checkpoint contains all state that affects outcomes, and no unreplicated state affects them. Every 128
-/// entries, the last 16 are checked.
+/// A checkpoint contains all state that affects outcomes: a store restored from one applies later entries
+/// exactly like a store that applied the whole log. Every 128 entries, this is checked on the last 16.
 final class CheckpointsAreComplete: Invariant {
     static let name = "I25"
     static let summary =

@@ -2,8 +2,8 @@ import Consensus
 import NodeCore
 import Primitives
 
-/// Thesis, figure 5.3: a snapshot replaces only the entries that it covers. A node that has since applied
-/// more keeps its state. I26 checks at the next start that a crash during installation leaves either the old
+/// Thesis, figure 5.3: a snapshot replaces only the entries that it covers, so a node that has already
+/// applied more keeps its state. Invariant I26 checks that a crash during installation leaves either the old
 /// or the new state.
 final class InstallsOnlyAdvance: Invariant {
     static let name = "I27"

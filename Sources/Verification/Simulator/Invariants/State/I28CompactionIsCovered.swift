@@ -2,7 +2,7 @@ import Consensus
 import NodeCore
 import Primitives
 
-/// Thesis, chapter 5: a server may discard log entries "once the snapshot is written", durably.
+/// Thesis, chapter 5: a server may discard log entries only after a snapshot that covers them is durable.
 final class CompactionIsCovered: Invariant {
     static let name = "I28"
     static let summary = "The log is compacted only below a checkpoint that is durable and applied."

@@ -28,7 +28,8 @@ final class ReadsMatchRevision: Invariant {
                     + "at revision \(revision); expected "
                     + "\(page.rows.count)\(page.more ? ", and more" : "")")
         case (.evaluate(let transaction), .evaluated(let outcome, let revision)):
-            // A transaction can be evaluated only at a keyspace's latest revision.
+            // A transaction cannot be evaluated at a past revision, so skip the check unless the reference
+            // keyspace is exactly at the reported one.
             guard let state = try state(at: revision, operation, observations), state.revision == revision
             else { return }
             try require(

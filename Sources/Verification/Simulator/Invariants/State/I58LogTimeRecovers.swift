@@ -2,11 +2,12 @@ import Consensus
 import Primitives
 import Replication
 
-/// The wall-clock time recorded in the log follows the leader's clock, even after a clock ran ahead. Once the
-/// recorded time has been ahead of the leader's clock for two seconds, no later entry commits until the
-/// leader moves that time back. Two cases are exempt: a correction of more than a day, which takes longer to
-/// be trusted, and a leader whose limit on uncommitted entries is too small to fit the correction among
-/// client writes.
+/// The wall-clock time recorded in the log follows the leader's clock, even after some clock ran ahead. Once
+/// the recorded time has been ahead of the leader's clock for two seconds, no later entry may commit until
+/// the leader moves that time back.
+///
+/// Two cases are exempt. A correction of more than a day takes longer to be trusted. And a leader's limit on
+/// uncommitted entries may be too small to fit the correction among client writes.
 final class LogTimeRecovers: Invariant {
     static let name = "I58"
     static let summary =

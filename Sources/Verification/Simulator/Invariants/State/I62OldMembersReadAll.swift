@@ -1,8 +1,8 @@
 import Primitives
 
-/// While any member runs Parley's first release, the log contains nothing that only later releases can read.
-/// The only such entry that a replica proposes by itself is one that moves back the wall-clock time recorded
-/// in the log.
+/// While any member runs Parley's first release, the log must contain nothing that this release cannot read.
+/// The only such entry that a replica might propose on its own is the command that moves back the wall-clock
+/// time recorded in the log.
 final class OldMembersReadAll: Invariant {
     static let name = "I62"
     static let summary = "No entry is committed that a member running an older release can't read."

@@ -3,8 +3,8 @@ import NodeCore
 import Primitives
 import Replication
 
-/// The replica consistency check has no false positives after restarts, snapshots or membership changes. V9
-/// checks that it detects a real divergence in time.
+/// The replica consistency check raises no false alarm after restarts, snapshots or membership changes. The
+/// liveness property V9 checks that it detects a real divergence in time.
 final class HealthyReplicasServe: Invariant {
     static let name = "I70"
     static let summary =

@@ -49,7 +49,8 @@ extension ModelChecker.Invariants {
             index > member.disk.snapshot.position.index
         else { return nil }
         let durable = member.disk.log.term(at: index)
-        // Entries acknowledged in an earlier term may since have been overwritten in memory.
+        // An acknowledgement from an earlier term need not match the in-memory log, because those entries may
+        // since have been overwritten.
         let isOld = message.term < member.raft.term
         if let durable, isOld || member.written.term(at: index) == durable { return nil }
         let found = durable.map { "an entry of term \($0)" } ?? "nothing"

@@ -46,7 +46,8 @@ extension ModelChecker.Invariants {
             request.last.term > own.term
             || (request.last.term == own.term && request.last.index >= own.index)
         if isUpToDate { return nil }
-        // An earlier vote for the same candidate may be repeated.
+        // The candidate's log is behind, so it must not get a new vote or a pre-vote. Repeating an earlier
+        // vote for it is allowed.
         let isNewVote = turn.member.raft.vote == message.from && turn.before.raft.vote != message.from
         let isPreVoteGrant = turn.producedMessages.contains { reply in
             if case .voteResponse(let response) = reply.body {

@@ -27,8 +27,8 @@ extension ModelChecker.Ghost {
         return nil
     }
 
-    /// Records that the commit index of `node` advanced. Only a leader may extend the committed log. A
-    /// separate state check verifies that the logs agree.
+    /// Records that the commit index of `node` advanced, and fails if a node other than a leader extended the
+    /// committed log. A separate invariant checks that the logs agree.
     mutating func committed(_ node: Int, _ summary: ModelChecker.Summary) -> ModelChecker.InvariantFailure? {
         guard summary.commit > committedCount else { return nil }
         guard summary.role == .leader else {

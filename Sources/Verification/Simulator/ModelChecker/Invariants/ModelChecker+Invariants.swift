@@ -20,9 +20,9 @@ extension ModelChecker {
             let failure: @Sendable (Turn) -> String?
         }
 
-        /// A check of a global state in which one node just changed; the other nodes were checked earlier. If
-        /// that node has not flushed its output yet, its stored log is incomplete, so the log is checked
-        /// after the flush.
+        /// A check of a global state in which one node just changed. Only that node is checked, because the
+        /// others were checked earlier. Its log is checked only after it has flushed its output, which
+        /// completes the stored log.
         struct StateInvariant: Sendable {
             let name: String
             let summary: String

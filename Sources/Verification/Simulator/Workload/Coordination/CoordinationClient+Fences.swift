@@ -1,4 +1,4 @@
-// The workload for fenced writes and barriers.
+// The workload for barriers and for fenced writes (writes that carry a lock's fencing token).
 
 import Primitives
 import Store

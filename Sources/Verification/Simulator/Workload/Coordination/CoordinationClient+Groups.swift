@@ -1,11 +1,12 @@
-// The workload for groups: a client polls its assignment and acknowledges revoked partitions. There is one
-// group, and only its strategy ever changes.
+// The workload for consumer groups: a client polls its partition assignment and acknowledges revoked
+// partitions. There is one group, and only its assignment strategy ever changes.
 
 import Store
 
 /// A client's view of its own group membership.
 struct GroupMembership: Sendable {
-    /// The last generation received; nil if the client believes that it is not a member.
+    /// The last group generation (assignment version) that the client received; nil if the client believes
+    /// that it is not a member.
     var generation: UInt64?
     /// The number of member names used so far. A name is not reused while a leave request for it may still be
     /// in flight.
@@ -31,7 +32,8 @@ extension CoordinationClient {
         }
     }
 
-    /// Acknowledges the last generation, or requests the current assignment. Both act as a heartbeat.
+    /// Either acknowledges the last group generation received, or joins again to get the current assignment.
+    /// Both act as a heartbeat.
     private mutating func syncOrRejoin() -> any Action {
         guard let generation = work.membership.generation, random.coinFlip() else { return join() }
         return SyncGroup { ($0.group, $0.worker, $0.generation) = (Self.group, memberName, generation) }

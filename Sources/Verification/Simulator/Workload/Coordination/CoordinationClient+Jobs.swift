@@ -1,4 +1,5 @@
-// The workload for jobs: a client starts jobs, and works on the parts of the newest running one.
+// The workload for jobs, which are split into parts that workers claim. A client starts jobs, and works on
+// the parts of the newest running one.
 
 import Store
 
@@ -17,7 +18,8 @@ extension CoordinationClient {
         return random.happens(30_000) ? CancelJob(job) : ClaimPart(job, worker: "w\(client)")
     }
 
-    /// Continues with the last claimed part, or with an older one whose claim may have expired.
+    /// Returns the next action on a claimed job part: on the last one claimed, or on an older one whose claim
+    /// may have expired.
     mutating func workOnPart() -> any JobAction {
         guard let last = work.parts.last else { return BeginJob(newJob()) }
         let held = random.happens(200_000) ? random.pick(work.parts) : last

@@ -1,4 +1,5 @@
-// The workload for logged messages. Each client has an inbox, which other clients may also read.
+// The workload for messages sent through the Raft log. Each client has an inbox, which other clients may also
+// read.
 
 import Primitives
 import Store
@@ -9,7 +10,7 @@ extension CoordinationClient {
     static let participants = ["p0", "p1", "p2"]
     private static let node = "n1"
 
-    /// Returns a random command for participants and their messages.
+    /// Returns a random command for messaging participants (the named owners of inboxes) and their messages.
     mutating func participantCommand() -> any ParticipantAction {
         switch random.below(20) {
         case 0...5:
@@ -35,7 +36,8 @@ extension CoordinationClient {
                 body: Array(uniqueName().utf8), timeToLive: longSpan()))
     }
 
-    /// Removes one or all of the messages that the client has seen, and sometimes repeats the removal.
+    /// Returns a command that removes one or all of the messages that the client has seen in an inbox.
+    /// Sometimes the client repeats the removal.
     mutating func take() -> (any ParticipantAction)? {
         guard let seen = work.seen else { return nil }
         if !random.happens(250_000) { work.seen = nil }

@@ -1,5 +1,5 @@
-// The workload for schedules. A run lasts about a minute, so a schedule fires once or twice, and whenever a
-// clock steps forward.
+// The workload for cron schedules. A run lasts about a minute, so a schedule fires only once or twice, plus
+// whenever a wall clock jumps forward.
 
 import Store
 

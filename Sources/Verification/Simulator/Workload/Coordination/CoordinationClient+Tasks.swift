@@ -36,7 +36,8 @@ extension CoordinationClient {
         }
     }
 
-    /// Continues with the last claimed task, or with an older one whose claim may have expired.
+    /// Returns the next action on a claimed task: on the last one claimed, or on an older one whose claim may
+    /// have expired.
     mutating func continueTask() -> any TaskAction {
         guard let last = work.claims.last else { return claimTasks() }
         let (task, token) = random.happens(250_000) ? random.pick(work.claims) : last
@@ -63,7 +64,7 @@ extension CoordinationClient {
         if random.happens(200_000) { task.priority = 1 }
         if random.happens(150_000) { task.start = .after(span()) }
         if random.happens(300_000), !work.tasks.isEmpty {
-            // The two newest tasks are probably both unfinished.
+            // Often depend on the two newest tasks, because they are probably both still unfinished.
             let others =
                 random.coinFlip()
                 ? Array(work.tasks.suffix(2)) : [random.pick(work.tasks), random.pick(work.tasks)]

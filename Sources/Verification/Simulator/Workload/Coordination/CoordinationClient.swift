@@ -16,7 +16,8 @@ struct CoordinationClient: Sendable {
         case write
         /// Leave the barrier with this name.
         case leave(String)
-        /// Release the lock that fenced a write, although the write may still be in flight.
+        /// Release the lock whose fencing token the last write carried, although that write may still be in
+        /// flight.
         case release(Fence)
         /// Continue with a claimed task.
         case continueTask
@@ -28,8 +29,8 @@ struct CoordinationClient: Sendable {
         case take
     }
 
-    /// The first byte of all keys that this client uses. No other key begins with this byte, so the
-    /// linearizability check can exclude these keys.
+    /// The first byte of all keys that the coordination workload uses. No other key begins with this byte, so
+    /// the linearizability check can exclude these keys.
     static let keyPrefix = UInt8(ascii: "x")
     /// The key of the shared counter.
     static let counter = [keyPrefix] + Array("n".utf8)
@@ -48,7 +49,7 @@ struct CoordinationClient: Sendable {
     private var sent: [Request] = []
     /// The request to retry, because it was rejected or its outcome is unknown.
     private var pendingRetry: Request?
-    /// The follow-up to the last response.
+    /// The request to send soon, in reaction to the last response.
     var followUp: FollowUp?
     var work = WorkState()
     /// The requests whose outcome is unknown.
@@ -123,15 +124,16 @@ struct CoordinationClient: Sendable {
     }
 
     /// Decides whether the client gives up on this write early. If so, returns a long timeout for the node
-    /// and a short timeout for the client. The client then cancels the write, although the write may still
-    /// reach the log much later.
+    /// and a short one for the client. After its timeout the client cancels the write, which may still reach
+    /// the log much later.
     mutating func earlyTimeouts(with action: ClientAction) -> (
         timeout: Instant.TimeAmount, givesUp: Instant.TimeAmount
     )? {
         givesUpEarly = false
         guard plan.cancelledPerThousand > 0, case .write(let operation, _) = action else { return nil }
         if case .coordinate(.cancel) = operation { return nil }
-        // Late writes are what fencing tokens protect against, so make them more likely.
+        // Give up early more often on fenced writes. That produces the late writes that fencing tokens must
+        // protect against.
         let isFenced = if case .fenced = operation { true } else { false }
         givesUpEarly =
             plan.writesPerThousand > 0 && random.below(1000) < plan.cancelledPerThousand * (isFenced ? 4 : 1)
@@ -360,7 +362,8 @@ struct CoordinationClient: Sendable {
     private mutating func idempotentRequest() -> Request {
         if let last = sent.last, random.happens(400_000) {
             var request = random.happens(300_000) ? random.pick(sent) : last
-            // A different request with the same key must be rejected.
+            // Sometimes change the fingerprint, to simulate a different request with the same idempotency
+            // key. The store must reject it.
             if random.happens(100_000) { request.idempotencyKey?.fingerprint ^= 1 }
             return request
         }
@@ -390,7 +393,8 @@ struct CoordinationClient: Sendable {
         if let request = unknownRequests.last, random.happens(600_000) {
             return .id(random.happens(800_000) ? request : random.pick(unknownRequests))
         }
-        // Cancel by an idempotency key that is about to be retried or was already used.
+        // Cancel a request by its idempotency key: either the request that is about to be retried, or the
+        // last one sent.
         guard let key = (random.happens(300_000) ? pendingRetry : sent.last)?.idempotencyKey?.key else {
             return nil
         }
@@ -410,7 +414,7 @@ extension OperationRecord {
 }
 
 extension Store.Operation {
-    /// The operation without its fences.
+    /// The operation without its fencing token checks.
     var unfenced: Store.Operation {
         if case .fenced(_, let operation) = self { operation } else { self }
     }

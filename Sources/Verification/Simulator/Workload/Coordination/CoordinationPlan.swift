@@ -18,8 +18,8 @@ public struct CoordinationPlan: Sendable, CustomStringConvertible {
     public internal(set) var queues = 1
     /// The number of writes per thousand that clients give up early and cancel.
     public internal(set) var cancelledPerThousand = 0
-    /// The topic of most requests. Clients that spread over all topics rarely contend, so some runs focus on
-    /// one (swarm testing: Groce et al., ISSTA 2012).
+    /// The feature (such as locks or queues) that most requests use, if any. Some runs focus on one feature,
+    /// because clients that spread over all of them rarely contend (swarm testing: Groce et al., ISSTA 2012).
     var focus: CoordinationTopic?
     /// The maximum duration of a lease, wait or visibility timeout.
     public internal(set) var maxDuration = Instant.TimeAmount.seconds(4)

@@ -1,17 +1,17 @@
-// The checkers of the client operation history must know which operation created every revision. Some
-// revisions come from lease expiry and other operations that are not recorded as client operations. Those
-// revisions are collected from the nodes' change events.
+// The linearizability and revision checkers must account for every revision. Some revisions come from lease
+// expiry and other writes that are not recorded as client operations, so they are collected here from the
+// nodes' change events.
 
 import Linearizability
 import Primitives
 import Store
 
-/// The revisions created by operations outside the recorded history.
+/// The revisions created by writes that are not among the recorded client operations, such as lease expiry.
 struct ExternalRevisions: Sendable {
     /// Each revision, with the time when the first node applied it.
     private(set) var found: [(revision: Revision, at: Int64)] = []
-    /// Whether all revisions created outside the recorded history are known. Some can be missed, because a
-    /// node may compact change events in the same event loop iteration that creates them.
+    /// Whether all revisions from unrecorded writes were found. Some can be missed, because a node may
+    /// compact its change events in the same event loop iteration that creates them.
     private(set) var isComplete = true
     private var known = Revision(1)
 
@@ -32,7 +32,7 @@ struct ExternalRevisions: Sendable {
         known = keyspace.revision
     }
 
-    /// The revisions as writes to keys that no client reads.
+    /// The revisions in the checkers' format, each as a dummy write to a key that no client reads.
     var recorded: [HistoryOperation] {
         found.map { revision, time in
             let number = 1_000_000 + Int(revision.rawValue)

@@ -1,4 +1,4 @@
-// Handles requests that wait in the replicated state, as the production event loop does.
+// Handles requests that wait in the state machine, such as for a lock, as the production event loop does.
 
 import NodeCore
 import Primitives
@@ -6,7 +6,7 @@ import Replication
 import Store
 
 extension Simulation {
-    /// The token of a write that no client is waiting for.
+    /// The request token used for a write that no client is waiting for.
     static var noClientToken: UInt64 { .max }
 
     /// Handles the outcome of a request whose command was applied or whose wait has ended.
@@ -31,8 +31,8 @@ extension Simulation {
         }
     }
 
-    /// Makes a client wait for the outcome of a request that is queued in the replicated state. If the client
-    /// sent a retry, it waits for the original request.
+    /// Makes a client operation wait for the outcome of request `id`, which is queued in the state machine
+    /// (for a lock, for example). If the operation is a retry, `id` is the original request.
     private func park(_ number: Int, under id: RequestID, _ node: SimulatedNode) {
         operations[number].awaitedRequest = id
         node.parked[id, default: []].append(UInt64(number))
