@@ -1,5 +1,7 @@
+import Consensus
 import NodeCore
 import Primitives
+import Replication
 
 /// Probes the peers whose last request failed.
 ///
