@@ -19,6 +19,10 @@ let pure: [SwiftSetting] = common + [.strictMemorySafety()]
 /// long to build.
 let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
 
+/// Settings for test targets. Nothing depends on them, so compiling each as a whole shortens a clean build.
+let testSettings: [SwiftSetting] =
+    common + unoptimized + [.unsafeFlags(["-wmo", "-num-threads", "2", "-disable-batch-mode"])]
+
 /// Settings for the simulator, which would spend about 7% of its time on exclusivity checks. It is
 /// single-threaded, and debug builds keep the checks.
 let uncheckedExclusivity: [SwiftSetting] = [
@@ -52,7 +56,7 @@ func tests(
 ) -> Target {
     .testTarget(
         name: "\(tested)Tests", dependencies: [.byName(name: tested)] + others, exclude: exclude,
-        swiftSettings: common + unoptimized)
+        swiftSettings: testSettings)
 }
 
 func lastName(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
@@ -224,6 +228,6 @@ let package = Package(
                 "Consensus",
                 "Primitives",
             ], exclude: ["RecordedLog.txt"]),
-        .testTarget(name: "TidyTests", swiftSettings: common + unoptimized),
+        .testTarget(name: "TidyTests", swiftSettings: testSettings),
     ]
 )

@@ -15,12 +15,12 @@ trap 'stop_jobs; rm -rf "$scratch"' EXIT
 trap 'exit 130' INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
-debug_flags=(--explicit-target-dependency-import-check error -debug-info-format none)
-# Unit tests that .ci/test leaves to .ci/integration: the simulator's own, and the long randomised runs of Raft.
+debug_flags=(-debug-info-format none)
+# Unit tests that .ci/test leaves to .ci/integration: the verification tools' own, and the long randomised runs.
 # shellcheck disable=SC2034 # used by those two
-slow_unit_tests='^(SimulatorTests\.|(Consensus|Replication)Tests\.RandomTests/)'
+slow_unit_tests='^(Simulator|Linearizability|Links|Gossip)Tests\.|Tests\.(Random|[A-Za-z]+Model)Tests/'
 
-debug_build() { swift build --build-tests "${debug_flags[@]}"; }
+debug_build() { swift build --build-tests --explicit-target-dependency-import-check error "${debug_flags[@]}"; }
 record_failure() { echo "$1" >>"$results/failures"; }
 
 # step NAME COMMAND...: runs the command and records a failure. Returns 0 either way, so that the next step runs.
@@ -41,7 +41,7 @@ time_limit_of() { awk -v name="$1" '!/^#/ && $2 == name { print 60 * ($3 ? $3 : 
 check_stages() {
     local name code=0
     diff <(find Tests/EndToEnd -name '*.sh' -printf '%P\n' | sed 's/\.sh$//' | sort) \
-        <(scripts_of smoke alone parallel containers simulation extended helper | sort) >"$scratch/stages" || code=1
+        <(scripts_of smoke alone parallel simulation extended helper | sort) >"$scratch/stages" || code=1
     sed -n 's/^< \(.*\)/\1.sh is in no stage: add it to .ci\/stages/p
         s/^> \(.*\)/\1 is in .ci\/stages twice, or has no script/p' "$scratch/stages"
     for name in $(scripts_of helper); do

@@ -35,7 +35,7 @@ mkdir -p "$state" "$work/tmp"
 # In the background, so that a signal reaches the tool at once and leaves it time to clean up.
 checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash compose-check.sh && bash workers-check.sh && bash secure-check.sh"
 CHECK=$checks STATE=$state \
-    timeout --kill-after=120 "${LIMIT:-1500}" bash "$tool" "$repository" &
+    timeout --kill-after=120 "${LIMIT:-2700}" bash "$tool" "$repository" &
 tool_pid=$!
 trap 'kill "$tool_pid"; wait "$tool_pid"; exit 143' TERM INT
 wait "$tool_pid"

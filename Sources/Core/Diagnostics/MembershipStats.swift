@@ -198,9 +198,9 @@ package struct MembershipStats: DiagnosticCheck {
         if peer.queryResult == .rejected(status: 403) {
             return makeFinding(
                 .wrongNode,
-                "\(peer.name) rejects the peer credentials of \(reporter.node). It has another cluster key or "
-                    + "peer secret, or its data comes from another bootstrap or restore. In that case it may "
-                    + "be serving that data: stop it, move its data directory aside, and start it again.",
+                "\(peer.name) rejects the peer credentials of \(reporter.node). It has another cluster key "
+                    + "or peer secret, or its data comes from another bootstrap or restore. In that case it "
+                    + "may be serving that data: stop it, move its data directory aside, and start it again.",
                 next: "parley doctor --endpoints \(peer.url)")
         }
         if peer.isReachableByOthers {
