@@ -76,7 +76,6 @@ rm Tests/EndToEnd/forgotten.sh
 # Each script leaves a line when it starts and when it ends.
 for name in first second; do script alone "$name" 'echo "$TEST" >>order; sleep 0.2; echo "$TEST" >>order; ok x'; done
 for name in a b c d; do script parallel "$name" 'echo later >>order; ok x'; done
-script containers containers 'ok x'
 script simulation simulate 'echo later >>order; ok x'
 script extended long 'ok x'
 expect "the whole run passes" 0 "== 0 failed" bash .ci/run
@@ -86,9 +85,8 @@ expect "so does the extended stage" 0 "-- long ended" env PARLEY_BIN=.build/debu
 script smoke quick 'bad x'
 script alone first 'echo attempt >>attempts; bad x'
 script parallel a 'exit 3'
-script containers containers 'bad x'
 script simulation simulate 'bad x'
 expect "failures do not stop the run" 1 "-- d ended" env FAILING=format bash .ci/run
-same "and all are listed at its end" "a containers first quick simulate style the" \
-    "$(tail -n 7 "$WORK/output" | sed -nE 's/^FAILED: ([a-z]+).*/\1/p' | LC_ALL=C sort | xargs)"
+same "and all are listed at its end" "a first quick simulate style the" \
+    "$(tail -n 6 "$WORK/output" | sed -nE 's/^FAILED: ([a-z]+).*/\1/p' | LC_ALL=C sort | xargs)"
 same "nothing is retried" attempt "$(<attempts)"
