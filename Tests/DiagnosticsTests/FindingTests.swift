@@ -180,6 +180,15 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         ),
     ]
 
+    @Test func `a node without a quorum does not blame the peers that reject its credentials`() {
+        let stats = members {
+            for index in $0.peers.indices { gone(&$0.peers[index], .rejected(status: 403)) }
+        }
+        let details = stats.findings(by: reporter).map(\.detail)
+        #expect(details.count == 3 && details[0].contains("n2 and n3 reject its credentials"))
+        #expect(details.dropFirst().allSatisfy { $0.hasSuffix("peer secret of n1.") })
+    }
+
     @Test func `stats produce the expected findings, covering every finding code`() {
         for (stats, codes) in Self.cases {
             let found = stats.findings(by: reporter)

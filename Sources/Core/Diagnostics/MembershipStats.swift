@@ -51,6 +51,8 @@ package struct MembershipStats: DiagnosticCheck {
             (hasVote, queryResult, isReachableByOthers) = (true, .reported, false)
         }
 
+        fileprivate var rejectsCredentials: Bool { queryResult == .rejected(status: 403) }
+
         /// Whether the member counts as down. A member that has been unresponsive only briefly is not
         /// counted, because the problem may be transient.
         fileprivate var isDown: Bool {
@@ -108,13 +110,17 @@ package struct MembershipStats: DiagnosticCheck {
     }
 
     private func quorumFindings(_ reporter: ReportingNode) -> [Finding] {
-        let down = peers.filter(\.isDown).map(\.name)
+        let down = peers.filter { $0.isDown && !$0.rejectsCredentials }.map(\.name)
+        let rejecting = peers.filter { $0.isDown && $0.rejectsCredentials }.map(\.name)
         let next = "parley status --endpoints \(reporter.url)"
         guard availableVoters >= quorum else {
             let others =
                 (hasVote ? [] : [reporter.node]) + peers.filter { !$0.hasVote && !$0.isDown }.map(\.name)
             let parts = [
                 down.isEmpty ? nil : "\(formatList(down)) \(plural(down.count, "does", "do")) not respond",
+                rejecting.isEmpty
+                    ? nil
+                    : "\(formatList(rejecting)) \(plural(rejecting.count, "rejects", "reject")) its credentials",
                 others.isEmpty ? nil : "\(formatList(others)) \(plural(others.count, "has", "have")) no vote",
             ]
             return [
@@ -123,7 +129,7 @@ package struct MembershipStats: DiagnosticCheck {
                     "\(reporter.node) needs \(quorum) of \(voters) voters for a quorum, but only "
                         + "\(availableVoters) \(plural(availableVoters, "is", "are")) available: "
                         + "\(formatList(parts.compactMap { $0 })).",
-                    on: down + others,
+                    on: down + rejecting + others,
                     since: leaderless == .zero ? nil : reporter.ago(leaderless),
                     [
                         Evidence("there", availableVoters), Evidence("needed", quorum),
@@ -195,13 +201,16 @@ package struct MembershipStats: DiagnosticCheck {
                 .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
                 next: "curl \(peer.url)/version  # and compare --cluster on both")
         }
-        if peer.queryResult == .rejected(status: 403) {
+        if peer.rejectsCredentials {
+            // A 403 does not show which side is wrong, so only a node with a quorum blames the peer.
+            let advice =
+                availableVoters >= quorum && leader != nil
+                ? "Check the cluster key, TLS settings and peer secret of \(peer.name). If it is left over "
+                    + "from another bootstrap or restore, it may be serving that data: stop it."
+                : "Check the cluster key, TLS settings and peer secret of \(reporter.node)."
             return makeFinding(
-                .wrongNode,
-                "\(peer.name) rejects the peer credentials of \(reporter.node). It has another cluster key "
-                    + "or peer secret, or its data comes from another bootstrap or restore. In that case it "
-                    + "may be serving that data: stop it, move its data directory aside, and start it again.",
-                next: "parley doctor --endpoints \(peer.url)")
+                .wrongNode, "\(peer.name) rejects the peer credentials of \(reporter.node). \(advice)",
+                next: "journalctl -u parley -n 20  # on \(reporter.node) and \(peer.name)")
         }
         if peer.isReachableByOthers {
             return Finding(
