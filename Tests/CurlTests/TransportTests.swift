@@ -103,6 +103,20 @@ private func authority(of url: String) -> String {
         for server in servers { #expect(server.accepted.now <= 4) }
     }
 
+    @Test func `the connections to more than 64 peers stay open between heartbeats`() throws {
+        let servers = try (0..<80).map { _ in try EchoServer() }
+        var limits = PeerTransport.Limits()
+        limits.idleConnections = 320
+        let subject = try Subject(limits)
+        for batch in UInt64(1)...3 {
+            for (peer, server) in servers.enumerated() {
+                subject.send(batch, to: UInt64(peer), server.url + "/x")
+            }
+            #expect(subject.next(80).count { failure($0) == nil } == 80)
+        }
+        #expect(servers.allSatisfy { $0.accepted.now == 1 })
+    }
+
     @Test func `a dead peer fails fast, is backed off, and is reconnected when it returns`() throws {
         let first = try EchoServer()
         let (url, port) = (first.url, first.port)

@@ -12,4 +12,9 @@ import Testing
             DescriptorBudget(clients: wanted, descriptors: DescriptorBudget.descriptors(for: wanted))
                 .clientConnections == wanted)
     }
+
+    @Test func `idle peer connections use only the descriptors that clients and files leave`() {
+        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 4_096) == 0)
+        #expect(DescriptorBudget.sparePeerConnections(clients: 12_000, descriptors: 20_000) >= 4_000)
+    }
 }

@@ -120,7 +120,8 @@ package struct MembershipStats: DiagnosticCheck {
                 down.isEmpty ? nil : "\(formatList(down)) \(plural(down.count, "does", "do")) not respond",
                 rejecting.isEmpty
                     ? nil
-                    : "\(formatList(rejecting)) \(plural(rejecting.count, "rejects", "reject")) its credentials",
+                    : "\(formatList(rejecting)) \(plural(rejecting.count, "rejects", "reject")) "
+                        + "its credentials",
                 others.isEmpty ? nil : "\(formatList(others)) \(plural(others.count, "has", "have")) no vote",
             ]
             return [

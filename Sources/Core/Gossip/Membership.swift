@@ -72,6 +72,8 @@ public struct Membership: Sendable {
     public internal(set) var counters = MembershipCounters()
     /// When ``wake(at:into:)`` must be called.
     public private(set) var deadline: Instant
+    /// Whether a probe is unacknowledged, so that ``deadline`` may be a timeout that must be met precisely.
+    public var awaitsAcknowledgement: Bool { probe?.isAcked == false || !indirectProbes.isEmpty }
 
     var members: [Member]
     var updates = GossipQueue()

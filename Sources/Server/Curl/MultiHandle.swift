@@ -93,11 +93,6 @@ public struct MultiHandle: ~Copyable {
     /// Sets the header lines for transfers that start from now on.
     public mutating func setHeaders(post: [String], get: [String]) { headers = Headers(post: post, get: get) }
 
-    /// Sizes the connection cache for `count` connections, but never below ``Settings/idleConnections``.
-    public func keepIdleConnections(atLeast count: Int) {
-        _ = parley_curl_multi_set_long(multi, CURLMOPT_MAXCONNECTS, max(count, settings.idleConnections))
-    }
-
     /// When ``timeout(at:)`` is due.
     public var deadline: Instant { callbackState.pointee.deadline }
 

@@ -15,6 +15,9 @@ public final class PeerTransport: Sendable {
         /// The maximum number of batches (POST requests that carry protocol frames) in flight to one peer.
         /// Each uses its own connection.
         public var inFlightPerPeer = 4
+        /// The maximum number of idle connections to all peers. A follower takes a closed connection for its
+        /// leader's death, so this should cover ``inFlightPerPeer`` connections to each peer.
+        public var idleConnections = 64
         /// The maximum number of batches (POST requests) queued for one peer. When the limit is exceeded, the
         /// oldest batch is reported as failed.
         public var queuedPerPeer = 64

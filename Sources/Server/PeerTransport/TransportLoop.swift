@@ -54,6 +54,7 @@ struct TransportLoop: ~Copyable {
         settings.postHeaders = Self.contentType + headers
         settings.getHeaders = headers
         settings.connectTimeout = limits.connectTimeout
+        settings.idleConnections = limits.idleConnections
         settings.files = files
         multi = MultiHandle(settings)
     }
@@ -113,8 +114,6 @@ struct TransportLoop: ~Copyable {
         switch command {
         case .setAddresses(let peer, let authority, let addresses):
             peers[peer, default: Peer()].setAddresses(addresses.map(\.description), of: authority)
-            // A follower takes a closed connection for the leader's death, so none may be evicted.
-            multi.keepIdleConnections(atLeast: peers.count * limits.inFlightPerPeer + limits.fetches)
         case .send(let peer, let batch, let url, let body):
             send(Peer.Batch(number: batch, url: url, body: body), to: peer)
         case .fetch(let id, let peer, let url, let offset, let limit):

@@ -90,7 +90,7 @@ final class DatagramTransport {
     /// Waking is most of an idle node's CPU time. The slack lets periodic timers drift until they coincide
     /// with a Raft heartbeat, which wakes all nodes anyway.
     var latestDeadline: Instant {
-        guard !hasNoPeers else { return deadline }
+        guard !hasNoPeers, !membership.awaitsAcknowledgement else { return deadline }
         let slack = Instant.TimeAmount.milliseconds(25)
         let periodic = min(membership.deadline, probes.deadline, events.deadline) + slack
         return min(

@@ -3,6 +3,7 @@
 import API
 import HTTP
 import HTTPServer
+import PeerTransport
 import Platform
 import Primitives
 import TLS
@@ -13,8 +14,8 @@ struct DescriptorBudget: Equatable {
     static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
-    /// Further outbound peer connections, four to each member of the largest cluster. They are requested from
-    /// the kernel, but do not displace clients if the limit is lower.
+    /// Further outbound peer connections, four to each member of the largest cluster. They are used only as
+    /// far as the descriptor limit leaves room for them.
     static let largeClusterUse = 4_000
     /// The minimum number of client connections, however low the descriptor limit is.
     static let minClientConnections = 16
@@ -26,6 +27,11 @@ struct DescriptorBudget: Equatable {
     init(clients: Int, descriptors: Int) {
         clientConnections = min(
             clients, max(Self.minClientConnections, descriptors - Self.peerConnections - Self.internalUse))
+    }
+
+    /// Returns how many outbound peer connections fit in `descriptors` beyond those in ``internalUse``.
+    static func sparePeerConnections(clients: Int, descriptors: Int) -> Int {
+        max(0, descriptors - Self.descriptors(for: clients) - HandshakeWorker.descriptors)
     }
 
     /// Returns the number of descriptors needed for this many clients.
@@ -41,7 +47,8 @@ func makeServer(
     let wanted = configuration.httpMaxConnections
     let handshakeDescriptors = handshakes == nil ? 0 : HandshakeWorker.descriptors
     let descriptors = ProcessLimits.raiseDescriptorLimit(
-        DescriptorBudget.descriptors(for: wanted) + handshakeDescriptors + DescriptorBudget.largeClusterUse)
+        DescriptorBudget.descriptors(for: wanted) + HandshakeWorker.descriptors
+            + DescriptorBudget.largeClusterUse)
     // Each connection has at most one TLS handshake, so handshakes never need more than half of the
     // descriptors.
     let budget = DescriptorBudget(
@@ -59,4 +66,12 @@ func makeServer(
             return $0.path.starts(with: "/peer/".utf8)
         },
         name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
+}
+
+/// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
+func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
+    var limits = PeerTransport.Limits()
+    limits.idleConnections += DescriptorBudget.sparePeerConnections(
+        clients: configuration.httpMaxConnections, descriptors: ProcessLimits.raiseDescriptorLimit(0))
+    return limits
 }

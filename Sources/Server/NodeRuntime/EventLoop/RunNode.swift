@@ -232,7 +232,9 @@ private func run(
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
     let headers = peerHeaders(configuration, memberList, admission.keyring)
-    let peers = try PeerTransport(headers: headers, files: files) { mailbox.deliver(.peer($0)) }
+    let peers = try PeerTransport(limits: peerLimits(configuration), headers: headers, files: files) {
+        mailbox.deliver(.peer($0))
+    }
     secrets?.updateMembers(memberList)
     let secretFiles = try SecretReloader(
         secrets, keyFile: configuration.clusterKeyFile,
