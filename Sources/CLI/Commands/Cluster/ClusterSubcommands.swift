@@ -40,7 +40,9 @@ struct StatusCommand: ParsableCommand {
             }
             func number(_ value: UInt64?) -> String { value.map { "\($0)" } ?? "-" }
             rows.append([
-                node.name, node.endpoint.url, state(node.name, report), number(report.term),
+                node.name, node.endpoint.url,
+                report.outOfServiceReason == nil ? state(node.name, report) : "out of service",
+                number(report.term),
                 report.leader ?? "none", number(report.revision), number(report.commitIndex),
                 report.health ?? "-", "\(report.elapsed.milliseconds) ms",
             ])
@@ -56,7 +58,6 @@ struct StatusCommand: ParsableCommand {
     }
 
     private func state(_ name: String, _ report: NodeReport) -> String {
-        guard report.outOfServiceReason == nil else { return "out of service" }
         guard let leader = report.leader else { return "no leader" }
         return leader == name ? "leader" : "follower"
     }
