@@ -44,6 +44,13 @@ import WatchProtocol
         #expect(requestContext(method, target, body: body).isMutating == isChange)
     }
 
+    @Test(arguments: [HTTP.Method.get, .delete])
+    func `a secret that is sent instead of a token ID is not recorded`(_ method: HTTP.Method) {
+        let secret = String(repeating: "5e", count: 32)
+        let record = AuditRecord(requestContext(method, "/auth/tokens/parley-0123456789abcdef-\(secret)"))
+        #expect(!String(decoding: api.line(of: record, .lines), as: UTF8.self).contains(secret))
+    }
+
     @Test(arguments: [
         ("/kv/app/db", "app/db"), ("/kv/%61pp%2Fdb", "app/db"), ("/api/v1/kv/app%2fdb", "app/db"),
         ("/kv/../x", "../x"), ("/kv/a%0Ab", "a\nb"),

@@ -210,6 +210,8 @@ extension HTTPAPI {
         guard let entry = request.route?.entry else { return request.path }
         guard entry.hasCapture else { return nil }
         guard let captures = captures(of: request.path, on: entry) else { return request.path }
+        let namesToken = entry.name == "getToken" || entry.name == "deleteToken"
+        if namesToken, containsTokenSecret(captures.first) { return nil }
         return captures.first + (captures.second.map { [UInt8(ascii: "/")] + $0 } ?? [])
     }
 

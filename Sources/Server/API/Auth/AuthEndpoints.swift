@@ -248,10 +248,14 @@ extension RouteEntry {
                 return .json { write(token, to: &$0) }
             }
         },
-        write("deleteToken", .delete, "/auth/tokens/{id}", .authenticated, RevokeToken.self, isFenced: false)
-        {
-            reply in .json { $0.field("deleted", reply.output.name) }
-        },
+        write(
+            "deleteToken", .delete, "/auth/tokens/{id}", .authenticated,
+            render: { (reply: Reply<RevokeToken>) in .json { $0.field("deleted", reply.output.name) } },
+            { api, request throws(Problem) in
+                let id = try api.resourceName("token", request)
+                // The ID is written to the Raft log, where a pasted secret must not end up.
+                return RevokeToken { $0.id = containsTokenSecret(id.utf8) ? "" : id }
+            }),
     ]
 
     private static func write(_ token: AccessToken, to json: inout JSONWriter) {
@@ -489,4 +493,9 @@ extension HTTPAPI {
             .with("bytes", .number(UInt64(max(0, used))))
         }
     }
+}
+
+/// Whether a text has a run of hexadecimal digits that is too long for a token ID, and so may be a secret.
+func containsTokenSecret(_ text: some Collection<UInt8>) -> Bool {
+    text.split { !Character(Unicode.Scalar($0)).isHexDigit }.contains { $0.count >= 32 }
 }
