@@ -61,11 +61,11 @@ import Testing
     @Test func `GET / redirects only browsers to the UI`() throws {
         let browser = ["Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"]
         let led = try #require(immediate(.get, "/", browser))
-        #expect(led.status == 302 && led.fieldText("Location") == "/ui/" && led.fieldText("Vary") == "Accept")
+        #expect(led.status == 302 && led.fieldText("Location") == "ui/" && led.fieldText("Vary") == "Accept")
         for fields in [[:], ["Accept": "*/*"], ["Accept": "text/plain, text/html"]] {
             #expect(immediate(.get, "/", fields)?.text.contains("curl") == true)
         }
-        #expect(immediate(.get, "/ui")?.fieldText("Location") == "/ui/")
+        #expect(immediate(.get, "/ui")?.fieldText("Location") == "ui/")
         #expect(immediate(.get, "/ui/none.js")?.code == "no_such_route")
         #expect(immediate(.get, "/ui/../ui/main.js")?.status == 404)
         #expect(immediate(.post, "/ui/")?.status == 405)

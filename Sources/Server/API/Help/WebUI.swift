@@ -39,10 +39,10 @@ enum WebUI {
         }
     }
 
-    /// A redirect to the web UI.
+    /// A redirect from `/` or `/ui` to the web UI. It is relative, so that it stays below a proxy's path.
     static var redirect: HTTP.Response {
         var response = HTTP.Response(status: 302)
-        response.addField("Location", "/ui/" as StaticString)
+        response.addField("Location", "ui/" as StaticString)
         response.addField("Cache-Control", "no-store" as StaticString)
         return response
     }
