@@ -210,7 +210,7 @@ struct Corruption: Sendable, CustomTestStringConvertible {
         let bytes = forged.bytes()
         #expect(
             throws: CheckpointError.corrupt(
-                offset: bytes.count, reason: "the changes do not match the records")
+                offset: bytes.count, reason: "the revision history does not match the stored keys")
         ) { try Keyspace.restored(bytes) }
     }
 

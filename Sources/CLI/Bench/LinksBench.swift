@@ -21,7 +21,10 @@ struct LinksBench: ParsableCommand {
               parley bench links --rung fairLoss --rate 200000 --sealed
             """)
 
-    @Option(help: ArgumentHelp("The delivery guarantee: fairLoss, perfect or fifo.", valueName: "rung"))
+    @Option(
+        help: ArgumentHelp(
+            "The delivery guarantee: fairLoss (best effort), perfect (reliable) or fifo (ordered).",
+            valueName: "guarantee"))
     var rung = "perfect"
     @Option(help: ArgumentHelp("The size of each message.", valueName: "size")) var size = ByteSize(100)
     @Option(

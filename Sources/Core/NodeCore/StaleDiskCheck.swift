@@ -12,7 +12,8 @@ struct StaleDiskCheck: Sendable {
     /// How long to wait for the first reply. The wait costs little, because no quorum is possible until
     /// another member responds.
     static var replyTimeout: Instant.TimeAmount { .seconds(1) }
-    /// How long to keep querying silent peers, because one that returns later may still reveal lost state.
+    /// How long to keep querying silent peers, because one that returns later may show that this node's
+    /// disk has lost acknowledged state.
     static var pollDuration: Instant.TimeAmount { .seconds(30) }
 
     private enum Peer { case queried, unreachable, replied }

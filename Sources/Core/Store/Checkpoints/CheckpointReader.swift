@@ -45,7 +45,8 @@ public struct CheckpointReader: Sendable {
     public mutating func finish() throws(CheckpointError) -> Keyspace {
         guard lastKind == .footer, buffer.isEmpty, let header else { throw .truncated }
         guard let keyspace = contents.keyspace(header, limits) else {
-            throw .corrupt(offset: verifiedBytes, reason: "the changes do not match the records")
+            throw .corrupt(
+                offset: verifiedBytes, reason: "the revision history does not match the stored keys")
         }
         return keyspace
     }

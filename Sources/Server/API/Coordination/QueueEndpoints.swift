@@ -110,8 +110,11 @@ extension HTTPAPI {
             Problem(.queueFull, "the queue '\(name)' has reached its limit of \(length) messages")
                 .with("queue", .text(name)).with("max_length", .number(UInt64(length)))
         case .notEmpty(let name):
-            Problem(.queueNotEmpty, "the order of '\(name)' can only be changed while the queue is empty")
-                .with("queue", .text(name))
+            Problem(
+                .queueNotEmpty,
+                "the ordering mode of the queue '\(name)' can only be changed while it is empty"
+            )
+            .with("queue", .text(name))
         }
     }
 }

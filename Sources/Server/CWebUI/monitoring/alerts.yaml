@@ -179,7 +179,7 @@ groups:
         annotations:
           summary: "Requests from {{ $labels.instance }} to {{ $labels.peer }} get no response."
           impact: New writes may have one replica fewer.
-          action: The node's log shows the connection error.
+          action: Run `parley doctor` against the node; it shows the connection error.
       - alert: ParleyErrors
         expr: |
           sum by (job, instance, route) (rate(parley_http_requests_total{status=~"500|503|504",route!~"/(livez|readyz|startupz|health|leader).*"}[5m]))

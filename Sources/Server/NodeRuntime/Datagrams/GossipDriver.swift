@@ -110,12 +110,9 @@ extension MemberList {
     fileprivate func words(for cause: TransitionCause) -> String {
         switch cause {
         case .probeFailed(_, let helpers, let nacks):
-            let helperNames = helpers.isEmpty ? "no other node" : names(helpers)
-            return
-                """
-                the node did not respond to a direct probe; indirect probes went through \(helperNames), \
-                and \(nacks) of them reported no response
-                """
+            if helpers.isEmpty { return "the node did not respond to a probe" }
+            return "the node responded neither to a direct probe nor to probes through \(names(helpers)); "
+                + "\(nacks) of those nodes confirmed the timeout"
         case .gossip(let from, let source):
             return "reported by \(name(of: from)), originally by \(name(of: source))"
         case .refuted(let from):

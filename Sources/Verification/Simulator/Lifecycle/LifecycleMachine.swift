@@ -32,7 +32,7 @@ final class LifecycleMachine {
     }
 }
 
-/// A data directory, and the checker's records about it, which move with the directory.
+/// A simulated data directory, with what the invariants need to know about its contents.
 final class SimulatedDataDirectory {
     static let path = "/data/n"
 

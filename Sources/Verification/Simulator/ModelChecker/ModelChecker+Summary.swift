@@ -99,7 +99,7 @@ extension ModelChecker {
             self.matches = matches
         }
 
-        /// Returns the leader's match index for `node` (0-based).
+        /// Returns the leader's match index for a node. Nodes are numbered from 0.
         func match(_ node: Int) -> Int { Int(matches >> UInt64(8 * node) & 0xff) }
 
         /// Returns whether the first `count` committed entries are durable on this node.

@@ -62,7 +62,7 @@ extension Simulation {
         let request = network.peerStateRequests[slot]
         let peer = nodes[request.peer]
         if peer.withCore({ $0.replica.hasRemoved(nodes[request.node].id) }) == true, peer.state == .running {
-            // An empty reply means that the sender was removed.
+            // An empty reply means that the requesting node was removed.
             network.peerStateRequests[slot].response = []
             return transmit(slot, on: network.linkIndex(peer.index, request.node))
         }

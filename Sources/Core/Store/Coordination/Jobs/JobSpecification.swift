@@ -48,7 +48,7 @@ public enum PartCause: String, SpecifiedCause {
         case .backedUp:
             "a worker requested work while no part was available, and this part had the oldest overdue claim"
         case .completed:
-            "a worker that claimed the part submitted a valid result; other claims on the part end"
+            "a worker that claimed the part submitted a valid result, which cancels all other claims"
         case .failed: "a worker that claimed the part reported a failure"
         case .timedOut: "a worker's claim on the part timed out on the leader's clock"
         case .released: "a worker released its claim on the part; this does not count as a failed attempt"
