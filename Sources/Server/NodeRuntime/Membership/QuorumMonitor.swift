@@ -70,8 +70,8 @@ final class QuorumMonitor: EnvironmentAccess {
         for link in core.node.links {
             let silence = now - max(link.lastContact ?? .zero, lastCurrent)
             let isSilent = link.isFailing || silence > configuration.electionTimeout * 3
-            // A follower trusts only the state of its link to the leader. Without a leader it trusts all links,
-            // because each election attempt tests them.
+            // A follower trusts only the state of its link to the leader. Without a leader it trusts all
+            // links, because each election attempt tests them.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
             if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
         }
