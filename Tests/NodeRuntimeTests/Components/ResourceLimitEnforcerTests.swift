@@ -62,6 +62,14 @@ import Testing
         #expect(put() && probe.published == nil)
     }
 
+    @Test func `an idle node notices a shortage within half a second`() {
+        check()
+        check()
+        probe.usedMemory = 1 << 30
+        for _ in 1...5 { check() }
+        #expect(resources.shortage?.kind == .memory)
+    }
+
     @Test func `freed memory is trimmed before writes are rejected, even right after another trim`() {
         for _ in 1...2 {
             probe.freedMemory = 1 << 30

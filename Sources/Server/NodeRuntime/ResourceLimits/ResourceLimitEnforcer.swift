@@ -54,7 +54,7 @@ final class ResourceLimitEnforcer: LoopComponent {
 
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.wake) { [self] in
-            if usage.nextCheck <= now || (usage.earlyCheck <= now && hasSettledWrites) { check() }
+            if usage.nextCheck <= now && !isIdle || usage.earlyCheck <= now && hasSettledWrites { check() }
         }
     }
 
@@ -73,7 +73,7 @@ final class ResourceLimitEnforcer: LoopComponent {
         // Only record the flag and trigger a resource check, which reports the shortage together with the
         // free space.
         diskSpace.isLogShort = isShort
-        usage.nextCheck = .zero
+        (usage.nextCheck, usage.nextIdleCheck) = (.zero, .zero)
     }
 
     func checkpointBegan() { (usage.frozenState, usage.usedAtFreeze) = (stateBytes, usage.used) }
@@ -93,7 +93,15 @@ final class ResourceLimitEnforcer: LoopComponent {
         return [memory, disk]
     }
 
+    /// Whether a check can wait, because there is no shortage, new write or unsent response.
+    private var isIdle: Bool {
+        now < usage.nextIdleCheck && usage.checkedIndex == core.node.replica.keyspace.appliedIndex
+            && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
+    }
+
     private func check() {
+        usage.nextIdleCheck = now + ResourceMonitor.idleCheckInterval
+        usage.checkedIndex = core.node.replica.keyspace.appliedIndex
         usage.nextCheck = now + ResourceMonitor.checkInterval
         usage.expireReports(at: now)
         checkMemory()

@@ -5,6 +5,8 @@ import Primitives
 struct ResourceMonitor {
     /// The time between checks.
     static let checkInterval = Instant.TimeAmount.milliseconds(100)
+    /// The time between checks on an idle node.
+    static let idleCheckInterval = Instant.TimeAmount.milliseconds(500)
     /// How long a peer's report stays valid.
     static let reportTTL = Instant.TimeAmount.seconds(2)
 
@@ -12,6 +14,9 @@ struct ResourceMonitor {
     /// The memory in use at the last check.
     var used = 0
     var nextCheck = Instant.zero
+    var nextIdleCheck = Instant.zero
+    /// The applied index at the last check.
+    var checkedIndex = LogIndex.zero
     /// The earliest time for a check ahead of schedule, to renew a small write allowance; `.never` while the
     /// allowance is large.
     var earlyCheck = Instant.never
@@ -57,6 +62,9 @@ struct ResourceMonitor {
         guard !query.isEmpty || !peerReports.isEmpty else { return }
         peerReports[node] = ResourcePressure(query: query).map { ($0, now + Self.reportTTL) }
     }
+
+    /// Whether this node or a peer is short of memory or disk space.
+    var hasPressure: Bool { memoryPressure != nil || diskPressure != nil || !peerReports.isEmpty }
 
     mutating func expireReports(at now: Instant) {
         if !peerReports.isEmpty { peerReports = peerReports.filter { $0.value.until > now } }
