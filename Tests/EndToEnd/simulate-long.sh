@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Continues the seed ranges of simulate.sh, and then runs new seeds. Those are derived from the sources, so a failure is
+# reproducible. PARLEY_SIMULATE_SEEDS sets their number.
+set -euo pipefail
+# shellcheck source=Tests/EndToEnd/checks.sh
+. "$(dirname "$0")/checks.sh"
+cd "$(dirname "$0")/../.."
+parley=${PARLEY_BIN:-.build/release/parley}
+check "membership changes" "$parley" simulate --profile members --from 201 --seeds 200
+check "scarce bandwidth and memory" "$parley" simulate --profile scarce --from 151 --seeds 150
+check "bootstraps, joins, replacements, lost disks and restores" \
+    "$parley" simulate --profile lifecycle --from 401 --seeds 2600 --twice
+check "crashes" "$parley" simulate --profile lite --from 401 --seeds 600
+first=0x$(find Sources -name "*.swift" -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-11)0
+check "new seeds" "$parley" simulate --profile std --from "$first" --seeds "${PARLEY_SIMULATE_SEEDS:-1600}"
+summary
