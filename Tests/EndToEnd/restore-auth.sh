@@ -99,7 +99,13 @@ mv "$WORK/second-leftover" "$WORK/n1"
 up 1
 check "the node from before that restore stops serving, too" within 20 is_out 1
 check "and its doctor says why" within 15 finds 1 foreign_history
-check "and the restored cluster's doctor reports the node" within 15 finds 2 wrong_node
+check "and the restored cluster's doctor reports the node" within 15 finds 2 foreign_history
+sleep 6
+same "its own doctor reports no missing leader" 0 "$(root "$(url 1)/doctor" | jq '[.findings[] | select(.code == "no_leader")] | length')"
+end TERM 1
+rm -rf "$WORK/n1"
+up 1 --cluster-name renamed --join "$(url 2)"
+check "it rejoins as the advice says" within 30 serves 1
 
 # The same without authentication.
 end_all
@@ -121,3 +127,4 @@ rm -rf "$WORK/n1"
 mv "$WORK/open-leftover" "$WORK/n1"
 up 1
 check "its leftover node stops serving" within 20 is_out 1
+check "and the others report it" within 15 finds 3 foreign_history

@@ -193,14 +193,14 @@ package struct MembershipStats: DiagnosticCheck {
                 .foreignHistory, .critical,
                 "\(peer.name) and \(reporter.node) have data from different bootstraps or restores, and "
                     + "exchange no messages. Stop the node with the wrong data, move its data directory "
-                    + "aside, and start it again with the same command.",
+                    + "aside, and start it again with the --cluster-name of the others and --join.",
                 on: [peer.name], since: since, evidence, effect: quorumImpact,
                 next: "parley doctor --endpoints \(peer.url)")
         }
         if peer.queryResult == .wrongNode {
             return makeFinding(
                 .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
-                next: "curl \(peer.url)/version  # and compare --cluster on both")
+                next: "parley doctor --endpoints \(peer.url)  # and compare --cluster on both")
         }
         if peer.rejectsCredentials {
             // A 403 does not show which side is wrong, so only a node with a quorum blames the peer.

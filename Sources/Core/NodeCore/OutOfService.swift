@@ -45,8 +45,9 @@ public enum OutOfService: Sendable, Equatable {
                 + "members from one backup of this node"
         case .claimedByOtherHistory:
             "to rejoin that cluster, stop the node, move its data directory aside, and start it again with "
-                + "the same command; to keep this node's data, stop the other cluster's nodes, delete the "
-                + "file foreign-history in the data directory, and restart"
+                + "that cluster's --cluster-name and with --join and the URL of one of its nodes; to keep "
+                + "this node's data, stop the other cluster's nodes, delete the file foreign-history in the "
+                + "data directory, and restart"
         }
     }
 }

@@ -95,14 +95,15 @@ final class DiagnosticsEndpoint: LoopComponent {
     /// Responds to a peer's request for this node's findings.
     func respondToPeer(_ request: Request, on handle: RequestHandle) {
         let peer = validator.sender(in: request)
+        let caller = peer ?? validator.restoredSender(in: request)
         if gate.hasOnlyRestoreProof(request, from: transport.connectionInfo(of: handle)) {
-            guard let peer, let history = gate.keyring.restoredHistory(of: request),
+            guard let caller, let history = gate.keyring.restoredHistory(of: request),
                 request.peerParameter("history") == "\(history)",
-                validator.rejectsHistory(of: request, from: peer, on: handle)
+                validator.rejectsHistory(of: request, from: caller, on: handle)
             else { return responder.rejectUnprovenPeer(on: handle) }
             return
         }
-        if let peer, validator.rejectsHistory(of: request, from: peer, on: handle) { return }
+        if let caller, validator.rejectsHistory(of: request, from: caller, on: handle) { return }
         guard let peer, memberList.member(peer) != nil else {
             return responder.rejectPeer(
                 handle, .misdirectedHost,
@@ -157,8 +158,10 @@ final class DiagnosticsEndpoint: LoopComponent {
         let diagnosis = collector.diagnose()
         let members = collector.memberStats(consultation.responses, hasVote: core.missingVote == nil)
         let peerReports = consultation.responses.values.compactMap(\.report)
+        // A node that is out of service has no leader for that reason alone.
+        let hiddenCode = core.node.outOfService == nil ? nil : Finding.Code.noLeader.rawValue
         let own =
-            members.findings(by: collector.reportingNode)
+            members.findings(by: collector.reportingNode).filter { $0.code != hiddenCode }
             + members.relevant(diagnosis.local + peerReports.flatMap(\.findings))
         let unknown = members.unknown + peerReports.flatMap(\.unknown)
         for (handle, traits) in consultation.clients {

@@ -115,6 +115,17 @@ final class PeerValidator: EnvironmentAccess {
         return request.body.elementsEqual(queryBody(from: id, to: memberList.localID)) ? id : nil
     }
 
+    /// Returns the sender of a status query from a restored cluster that lists this sole voter as a member.
+    /// The query's cluster ID is ignored, because a restore may rename the cluster.
+    func restoredSender(in request: Request) -> NodeID? {
+        let fields = String(decoding: request.body, as: UTF8.self).split(separator: " ")
+        guard fields.count == 3, fields[1] == "\(memberList.localID)",
+            request.peerParameter("history").flatMap({ HistoryStamp($0) })?.origin != nil,
+            core.node.replica.raft.configuration.voters == [memberList.localID]
+        else { return nil }
+        return UInt64(fields[2]).map { NodeID($0) }
+    }
+
     /// Whether a response reports that this node was removed.
     func indicatesRemoval(_ status: Int, _ body: [UInt8]) -> Bool {
         status == 421
