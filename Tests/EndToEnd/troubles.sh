@@ -89,8 +89,9 @@ begin thin
 write 4
 told "$P" "a thin line" "The link from n1 to n3 carries at most" "ping"
 over thin
-write 6
-well "$P"
+# Only large requests measure the bandwidth, and on a busy machine several writes share one request.
+is_well_under_writes() { write 3; is_well "$P"; }
+if within 30 is_well_under_writes; then ok "until it is over"; else bad "it does not end: $(doctor "$P")"; fi
 
 # Who does not answer may have moved: its name is looked up again.
 echo 1.5 >"$WORK/late"
