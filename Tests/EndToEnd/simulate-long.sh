@@ -1,11 +1,13 @@
 #!/usr/bin/env bash
-# Continues the seed ranges of simulate.sh, and then runs new seeds. Those are derived from the sources, so a failure is
-# reproducible. PARLEY_SIMULATE_SEEDS sets their number.
+# Extends the seed ranges and the exploration of simulate.sh, and runs new seeds. Those are derived from the sources, so a
+# failure is reproducible. PARLEY_SIMULATE_SEEDS sets their number.
 set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
 parley=${PARLEY_BIN:-.build/release/parley}
+check "all faults, all rare states, and 1 % of the seeds twice" \
+    "$parley" simulate --profile std --from 1 --seeds 2000 --twice --marks
 check "membership changes" "$parley" simulate --profile members --from 201 --seeds 200
 check "scarce bandwidth and memory" "$parley" simulate --profile scarce --from 151 --seeds 150
 check "bootstraps, joins, replacements, lost disks and restores" \
@@ -13,4 +15,5 @@ check "bootstraps, joins, replacements, lost disks and restores" \
 check "crashes" "$parley" simulate --profile lite --from 401 --seeds 600
 first=0x$(find Sources -name "*.swift" -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-11)0
 check "new seeds" "$parley" simulate --profile std --from "$first" --seeds "${PARLEY_SIMULATE_SEEDS:-1600}"
+check "every order" "$parley" explore --states 300000
 summary
