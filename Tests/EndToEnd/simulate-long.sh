@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Extends the seed ranges and the exploration of simulate.sh, and runs new seeds. Those are derived from the sources, so a
+# Extends the seed ranges of simulate.sh, and runs new seeds. Those are derived from the sources, so a
 # failure is reproducible. PARLEY_SIMULATE_SEEDS sets their number.
 set -euo pipefail
 # shellcheck source=Tests/EndToEnd/checks.sh
@@ -15,5 +15,4 @@ check "bootstraps, joins, replacements, lost disks and restores" \
 check "crashes" "$parley" simulate --profile lite --from 401 --seeds 600
 first=0x$(find Sources -name "*.swift" -print0 | LC_ALL=C sort -z | xargs -0 sha256sum | sha256sum | cut -c1-11)0
 check "new seeds" "$parley" simulate --profile std --from "$first" --seeds "${PARLEY_SIMULATE_SEEDS:-1600}"
-check "every order" "$parley" explore --states 300000
 summary

@@ -11,5 +11,5 @@ check "thin lines, little memory, one machine in trouble" "$parley" simulate --p
 check "bootstraps, joins, replacements, lost disks and restores" \
     "$parley" simulate --profile lifecycle --from 1 --seeds 400 --twice
 check "crashes" "$parley" simulate --profile lite --from 1 --seeds 400
-check "every order" "$parley" explore --states 50000
+check "every order" "$parley" explore --states 300000
 summary
