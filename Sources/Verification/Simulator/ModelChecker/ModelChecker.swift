@@ -90,7 +90,7 @@ public enum ModelChecker {
         public var slowPersists = 1
         /// The maximum number of times that a node handles a further event before flushing its output.
         public var sharedTurns = 0
-        /// The maximum number of times that a leader is told that a peer is unreachable.
+        /// The maximum number of unreachable-peer reports to a leader.
         public var unreachables = 0
         /// The maximum total number of faults: crashes, duplicates, delays, shortened appends, partitions,
         /// `haste` steps, slow disk writes, `sharedTurns` events and unreachable peers.
