@@ -14,7 +14,7 @@ struct OpenAPIGenerator {
     }
 
     private static let entryKeys = [
-        "summary", "description", "parameters", "headers", "requestBody", "responses", "errors", "examples",
+        "summary", "description", "parameters", "headers", "requestBody", "responses", "examples",
     ]
 
     private let source: OpenAPISource
@@ -92,7 +92,8 @@ struct OpenAPIGenerator {
         for key in ["summary", "responses", "examples"] where entry[key] == nil {
             errors.append("\(route.name): \(key) is missing")
         }
-        let codes = errorCodes(of: operation)
+        checkErrorCodes(of: operation)
+        let codes = route.errorCodes
         return .compact([
             "operationId": .string(route.name),
             "x-parley-right": .string(route.permission),
@@ -114,17 +115,17 @@ struct OpenAPIGenerator {
         var list: [JSONValue] = []
         for name in route.pathParameters {
             guard let text = description(of: "{\(name)}", in: operation)?.text else { continue }
-            list.append(Self.parameter(name, in: "path", text, RouteSchemas.pathSchema(name)))
+            list.append(Self.parameter(name, in: "path", text, .path(name)))
         }
         for parameter in route.parameters {
             let name = parameter.rawValue
             guard let (text, isShared) = description(of: name, in: operation) else { continue }
             guard let schema = route.schema(of: parameter) else {
-                errors.append("\(route.name): the parameter \(name) has no schema in RouteSchemas.swift")
+                errors.append("\(route.name): the parameter \(name) has no schema")
                 continue
             }
             let json = Self.parameter(name, in: "query", text, schema)
-            guard isShared, schema == RouteSchemas.usualSchema(of: parameter) else {
+            guard isShared, schema == parameter.usualSchema else {
                 list.append(json)
                 continue
             }
@@ -185,24 +186,17 @@ struct OpenAPIGenerator {
 
     // MARK: Responses
 
-    /// The operation's codes beyond those of every route, in the order of the catalogue.
-    private mutating func errorCodes(of operation: Operation) -> [ProblemCode] {
-        let entry = operation.entry
-        var codes = Set(operation.route.impliedErrors)
-        if entry["requestBody"]?["content"]?["application/json"] != nil {
-            codes.formUnion([.badJSON, .invalid])
-        }
+    /// Checks that the route declares the codes that the documented bodies imply.
+    private mutating func checkErrorCodes(of operation: Operation) {
+        let (route, entry) = (operation.route, operation.entry)
+        var implied: [ProblemCode] = []
+        if entry["requestBody"]?["content"]?["application/json"] != nil { implied += [.badJSON, .invalid] }
         if entry["responses"]?["200"]?["content"]?["text/event-stream"] != nil {
-            codes.insert(.tooManyWatchers)
+            implied.append(.tooManyWatchers)
         }
-        for name in (entry["errors"]?.elements ?? []).map({ $0.string ?? "" }) {
-            guard let code = ProblemCode(name: name) else {
-                errors.append("\(operation.route.name): \(name) is not in the problem catalogue")
-                continue
-            }
-            codes.insert(code)
+        errors += implied.filter { !route.errorCodes.contains($0) }.map {
+            "\(route.name): the route does not declare the error \($0.name)"
         }
-        return ProblemCode.allCases.filter(codes.contains)
     }
 
     private func responses(of operation: Operation, codes: [ProblemCode]) -> JSONValue {

@@ -60,12 +60,15 @@ import Testing
             .setting(["operations", "stealLease"], to: file["operations"]?["revokeLease"])
             .setting(["operations", "grantLease", "parameters", "id"], to: nil)
             .setting(["operations", "renewLease", "parameters", "owner"], to: .string("The owner."))
-            .setting(["operations", "getLease", "errors"], to: .strings(["lease_gone"]))
+            .setting(
+                ["operations", "getLease", "responses", "200", "content", "text/event-stream"],
+                to: .object([])
+            )
             .setting(["operations", "revokeLease", "summary"], to: nil)
         let error = #expect(throws: OpenAPIError.self) { _ = try OpenAPIGenerator.generate(from: source) }
         #expect(
             error?.messages.sorted() == [
-                "getLease: lease_gone is not in the problem catalogue",
+                "getLease: the route does not declare the error too_many_watchers",
                 "grantLease: the parameter id has no description",
                 "listLeases: the route has no description",
                 "renewLease: no route uses the description of owner",

@@ -56,6 +56,9 @@ extension RouteEntry {
                     : .list(maximum: min(end.most ?? api.settings.limits.pageCount, 1_000)),
                 traits: request.traits))
     }
+    .parameter(.wait, .streamDuration)
+    .parameter(.after, .streamPosition)
+    .errors(.tooManyWatchers)
 }
 
 extension HTTPAPI {

@@ -30,12 +30,13 @@ extension RouteEntry {
                         _ in
                         .json { $0.field("enabled", isEnabled) }
                     })
-            },
+            }
+            .errors(.noAdministrator),
             secret(
                 "bootstrap", .post, "/auth/bootstrap", .anonymous, BootstrapAccess.self, createsToken: true,
                 render: { token($0.output, $1) }
             ) { api, request throws(Problem) in
-                let body = try parseBody(request, api, ["user", "password"])
+                let body = try AuthRequestBody(request, api, ["user", "password"])
                 let user = try body.name("user", or: "root")
                 return (
                     try body.password().map { .plain($0) },
@@ -46,12 +47,13 @@ extension RouteEntry {
                         }
                     }
                 )
-            },
+            }
+            .errors(.badJSON, .invalid, .alreadyExists),
             secret(
                 "login", .post, "/auth/login", .authenticated, CreateToken.self, createsToken: true,
                 render: { token($0.output, $1) }
             ) { api, request throws(Problem) in
-                let body = try parseBody(request, api, ["user", "password", "ttl"])
+                let body = try AuthRequestBody(request, api, ["user", "password", "ttl"])
                 let ttl = try body.ttl(maxHours: 30 * 24) ?? 12 * 3_600_000
                 return (
                     nil,
@@ -63,13 +65,15 @@ extension RouteEntry {
                         }
                     }
                 )
-            },
+            }
+            .errors(.badJSON, .invalid, .noAdministrator),
             secret(
                 "logout", .post, "/auth/logout", .authenticated, RevokeToken.self, createsToken: false,
                 render: { _, _ in .raw(HTTP.Response(status: 204)) }
             ) { _, _ throws(Problem) in
                 (nil, { secrets in RevokeToken { $0.id = secrets.caller?.token ?? "" } })
-            },
+            }
+            .errors(.tokenNotFound, .noAdministrator, .lastAdministrator),
             read("whoAmI", "/auth/whoami", .authenticated) { _, _ throws(Problem) in
                 .lookup { keyspace, _ in .json { write(reader: keyspace, to: &$0) } }
             },
@@ -87,7 +91,7 @@ extension RouteEntry {
                 }
                 guard let required = RequiredPermission(permission, resource: resource) else {
                     throw request.parameters.invalid(
-                        .resource, Array(resource.utf8), "must look like \(resourceExamples)")
+                        .resource, Array(resource.utf8), "must look like \(AuthRequestBody.resourceExamples)")
                 }
                 return .lookup { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(required)) }
                 }
@@ -109,7 +113,8 @@ extension RouteEntry {
                 }
                 return .json { write(user, to: &$0) }
             }
-        },
+        }
+        .errors(.userNotFound),
         secret(
             "putUser", .put, "/auth/users/{user}", .authenticated, PutUser.self, createsToken: false,
             render: { reply, _ in
@@ -117,8 +122,10 @@ extension RouteEntry {
             }
         ) { api, request throws(Problem) in
             let name = try api.resourceName("user", request)
-            guard Access.isValidName(name) else { throw Problem(.badRequest, "a user name \(nameRule)") }
-            let body = try parseBody(request, api, ["password", "password_hash", "roles"])
+            guard Access.isValidName(name) else {
+                throw Problem(.badRequest, "a user name \(AuthRequestBody.nameRule)")
+            }
+            let body = try AuthRequestBody(request, api, ["password", "password_hash", "roles"])
             let roles = try body.names("roles")
             let hash = try body.hash(maxMemory: api.settings.limits.passwordHashBytes)
             let removesPassword = body.json["password"] == .null
@@ -136,10 +143,12 @@ extension RouteEntry {
                     }
                 }
             )
-        },
+        }
+        .errors(.badJSON, .invalid, .roleNotFound, .noAdministrator, .lastAdministrator),
         write("deleteUser", .delete, "/auth/users/{user}", DeleteUser.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.output.name) }
-        },
+        }
+        .errors(.userNotFound, .noAdministrator, .lastAdministrator),
     ]
 
     private static func write(_ user: AccessUser, to json: inout JSONWriter) {
@@ -176,7 +185,8 @@ extension RouteEntry {
                 }
                 return .json { write(role, to: &$0) }
             }
-        },
+        }
+        .errors(.roleNotFound),
         write(
             "putRole", .put, "/auth/roles/{role}", .of(PutRole.self),
             render: { (reply: Reply<PutRole>) in
@@ -187,13 +197,17 @@ extension RouteEntry {
             }
         ) { api, request throws(Problem) in
             let name = try api.resourceName("role", request)
-            guard Access.isValidName(name) else { throw Problem(.badRequest, "a role name \(nameRule)") }
-            let grants = try parseBody(request, api, ["grants"]).grants()
+            guard Access.isValidName(name) else {
+                throw Problem(.badRequest, "a role name \(AuthRequestBody.nameRule)")
+            }
+            let grants = try AuthRequestBody(request, api, ["grants"]).grants()
             return PutRole { ($0.role, $0.grants) = (name, grants) }
-        },
+        }
+        .errors(.badJSON, .invalid, .roleInUse, .noAdministrator, .lastAdministrator),
         write("deleteRole", .delete, "/auth/roles/{role}", DeleteRole.self, isFenced: false) {
             reply in .json { $0.field("deleted", reply.output.name) }
-        },
+        }
+        .errors(.roleNotFound, .roleInUse, .noAdministrator),
     ]
 
     private static func write(_ role: AccessRole, to json: inout JSONWriter) {
@@ -224,7 +238,7 @@ extension RouteEntry {
             "makeToken", .post, "/auth/tokens", .authenticated, CreateToken.self, createsToken: true,
             render: { token($0.output, $1) }
         ) { api, request throws(Problem) in
-            let body = try parseBody(request, api, ["name", "user", "roles", "ttl", "prefix"])
+            let body = try AuthRequestBody(request, api, ["name", "user", "roles", "ttl", "prefix"])
             let (user, roles) = (try body.text("user"), try body.names("roles"))
             let (name, ttl, scope) = (try body.text("name"), try body.ttl(maxHours: 87_600), try body.scope())
             if let name, name.utf8.count > Store.Limits.nameBytes {
@@ -240,14 +254,16 @@ extension RouteEntry {
                     }
                 }
             )
-        },
+        }
+        .errors(.badJSON, .invalid, .userNotFound, .roleNotFound, .noAdministrator),
         read("getToken", "/auth/tokens/{id}", .authenticated) { api, request throws(Problem) in
             let id = try api.resourceName("token", request)
             return .lookup { keyspace, _ in
                 guard let token = keyspace.token(id) else { return .rejected(.access(.tokenNotFound(id))) }
                 return .json { write(token, to: &$0) }
             }
-        },
+        }
+        .errors(.tokenNotFound),
         write(
             "deleteToken", .delete, "/auth/tokens/{id}", .authenticated,
             render: { (reply: Reply<RevokeToken>) in .json { $0.field("deleted", reply.output.name) } },
@@ -255,7 +271,9 @@ extension RouteEntry {
                 let id = try api.resourceName("token", request)
                 // The ID is written to the Raft log, where a pasted secret must not end up.
                 return RevokeToken { $0.id = containsTokenSecret(id.utf8) ? "" : id }
-            }),
+            }
+        )
+        .errors(.tokenNotFound, .noAdministrator, .lastAdministrator),
     ]
 
     private static func write(_ token: AccessToken, to json: inout JSONWriter) {
@@ -283,155 +301,6 @@ extension RouteEntry {
             json.field("user", change.user)
             json.field("expires_at", change.expiresAt?.rfc3339)
         }
-    }
-}
-
-private let nameRule = "must consist of 1 to 64 letters, digits, '-', '_', '.' and '@'"
-private let resourceExamples = "kv:app/*, locks:deploy, queues or *"
-
-private func parseBody(_ request: RequestContext, _ api: HTTPAPI, _ names: [String]) throws(Problem)
-    -> JSONBody
-{
-    try JSONBody(request, api, names)
-}
-
-/// The JSON object in a request body, with validating accessors.
-private struct JSONBody {
-    let json: JSONValue
-
-    /// An empty body counts as an empty object. Members that are not in `names` are rejected.
-    init(_ request: RequestContext, _ api: HTTPAPI, _ names: [String]) throws(Problem) {
-        try api.expectJSON(request.http)
-        guard !request.http.body.isEmpty else {
-            json = .object([])
-            return
-        }
-        do { json = try JSONValue(parsing: request.http.body) } catch { throw Problem(reading: error) }
-        guard case .object(let members) = json else { throw Problem.invalid("", "must be an object") }
-        for member in members where !names.contains(member.name) {
-            throw Problem.unknownMember(member.name, among: names)
-        }
-    }
-
-    func text(_ name: String) throws(Problem) -> String? {
-        guard let value = json[name], value != .null else { return nil }
-        guard let text = value.string else { throw Problem.invalid(name, "must be a string") }
-        return text
-    }
-
-    func name(_ name: String, or defaultValue: String) throws(Problem) -> String {
-        let value = try text(name) ?? defaultValue
-        guard Access.isValidName(value) else { throw Problem.invalid(name, nameRule) }
-        return value
-    }
-
-    func names(_ name: String) throws(Problem) -> [String]? {
-        guard let value = json[name], value != .null else { return nil }
-        guard case .array(let elements) = value, elements.count <= 100 else {
-            throw Problem.invalid(name, "must be a list of at most 100 names")
-        }
-        var names: [String] = []
-        for element in elements {
-            guard let text = element.string, Access.isValidName(text) else {
-                throw Problem.invalid(name, "must be a list of names, each of which \(nameRule)")
-            }
-            if !names.contains(text) { names.append(text) }
-        }
-        return names
-    }
-
-    func password() throws(Problem) -> Redacted? {
-        guard let text = try text("password") else { return nil }
-        guard 8...1_024 ~= text.utf8.count else {
-            throw Problem.invalid("password", "must be 8 to 1024 bytes long")
-        }
-        return Redacted(Array(text.utf8))
-    }
-
-    /// Parses `password_hash`, which must be in Parley's own hash format.
-    func hash(maxMemory: Int) throws(Problem) -> PasswordHash? {
-        guard let text = try text("password_hash") else { return nil }
-        guard let hash = PasswordHash(text) else {
-            throw Problem.invalid("password_hash", "must have the form \(PasswordHash.pattern)")
-        }
-        guard hash.memoryBytes <= maxMemory else {
-            throw Problem.invalid(
-                "password_hash",
-                "needs \(hash.memoryBytes >> 20) MiB to verify; this node's --memory-limit allows "
-                    + "\(maxMemory >> 20) MiB")
-        }
-        return hash
-    }
-
-    /// Returns the TTL in milliseconds. A number without a unit means seconds.
-    func ttl(maxHours hours: Int64) throws(Problem) -> Int64? {
-        let text: String
-        switch json["ttl"] {
-        case nil, .null: return nil
-        case .string(let string): text = string
-        case .integer(let seconds): text = "\(seconds)"
-        default: text = ""
-        }
-        guard let duration = parseDuration(Array(text.utf8)),
-            1_000...(hours * 3_600_000) ~= duration.milliseconds
-        else {
-            throw Problem.invalid("ttl", "must be from 1s to \(hours)h, for example 30s, 5m or 12h")
-        }
-        return duration.milliseconds
-    }
-
-    /// Parses the resource prefix that a token is restricted to, such as `kv:app/`.
-    func scope() throws(Problem) -> Grant? {
-        guard let text = try text("prefix") else { return nil }
-        let all = PermissionSet(Permission.allCases)
-        guard let scope = Grant(all, to: text.hasSuffix("*") || !text.contains(":") ? text : text + "*")
-        else {
-            throw Problem.invalid("prefix", "must look like kv:app/")
-        }
-        return scope
-    }
-
-    func grants() throws(Problem) -> [Grant] {
-        guard case .array(let elements)? = json["grants"] else {
-            throw Problem.invalid(
-                "grants", "must be a list such as [{\"resource\":\"kv:app/*\",\"actions\":[\"read\"]}]")
-        }
-        var grants: [Grant] = []
-        for (index, element) in elements.enumerated() {
-            grants.append(try grant(element, "grants[\(index)]"))
-        }
-        return grants
-    }
-
-    private func grant(_ json: JSONValue, _ path: String) throws(Problem) -> Grant {
-        guard case .object(let members) = json else { throw Problem.invalid(path, "must be an object") }
-        let names = ["resource", "actions", "deny"]
-        for member in members where !names.contains(member.name) {
-            throw Problem.unknownMember(member.name, under: path + ".", among: names)
-        }
-        var isDenial = false
-        if let deny = json["deny"] {
-            guard case .bool(let flag) = deny else {
-                throw Problem.invalid(path + ".deny", "must be true or false")
-            }
-            isDenial = flag
-        }
-        var permissions: [Permission] = []
-        guard case .array(let actions)? = json["actions"], !actions.isEmpty else {
-            throw Problem.invalid(
-                path + ".actions", "must be a list of \(Permission.allowedValues.joined(separator: ", "))")
-        }
-        for word in actions {
-            guard let permission = word.string.flatMap({ Permission(.text($0)) }) else {
-                throw Problem.invalid(
-                    path + ".actions", "may only contain \(Permission.allowedValues.joined(separator: ", "))")
-            }
-            permissions.append(permission)
-        }
-        guard let resource = json["resource"]?.string,
-            let grant = Grant(PermissionSet(permissions), to: resource, isDenial: isDenial)
-        else { throw Problem.invalid(path + ".resource", "must look like \(resourceExamples)") }
-        return grant
     }
 }
 

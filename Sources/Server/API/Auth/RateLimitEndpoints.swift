@@ -13,10 +13,12 @@ extension RouteEntry {
         write(
             "putLimits", .put, "/auth/limits/{user}", PutRateLimits.self, from: .json,
             isFenced: false
-        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.limits) } },
+        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.limits) } }
+        .errors(.badJSON, .invalid, .userNotFound, .noAdministrator),
         write(
             "deleteLimits", .delete, "/auth/limits/{user}", DeleteRateLimits.self, isFenced: false
-        ) { reply in .json { $0.field("deleted", reply.output.name) } },
+        ) { reply in .json { $0.field("deleted", reply.output.name) } }
+        .errors(.noAdministrator),
     ]
 
     static let quotas: [RouteEntry] = [
@@ -29,11 +31,13 @@ extension RouteEntry {
         ) { $0.quotas(after: $1, limit: $2) },
         write(
             "putQuota", .put, "/auth/quotas/{prefix...}", PutQuota.self, isFenced: false
-        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.quota) } },
+        ) { reply in .json(reply.output.isNew ? 201 : 200) { $0.fields(reply.action.quota) } }
+        .errors(.noAdministrator, .invalid),
         write(
             "deleteQuota", .delete, "/auth/quotas/{prefix...}", DeleteQuota.self,
             isFenced: false
-        ) { reply in .json { $0.field("deleted", reply.output.name) } },
+        ) { reply in .json { $0.field("deleted", reply.output.name) } }
+        .errors(.noAdministrator),
     ]
 
     /// Whether a request is exempt from rate limits: renewals, releases, cluster and auth administration, and

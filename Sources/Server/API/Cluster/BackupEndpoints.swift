@@ -85,8 +85,11 @@ public struct BackupInfo: Sendable {
 
 extension RouteEntry {
     static let backups: [RouteEntry] = [
-        backup("listSnapshots", .get, "/snapshots", .read(.cluster)) { _ in .list },
-        backup("makeSnapshot", .post, "/snapshots", .admin(.cluster)) { _ in .create },
+        backup("listSnapshots", .get, "/snapshots", .read(.cluster)) { _ in .list }
+            .parameter(.timeout, .longTimeout),
+        backup("makeSnapshot", .post, "/snapshots", .admin(.cluster)) { _ in .create }
+            .parameter(.timeout, .longTimeout)
+            .errors(.storageFull),
         backup("getSnapshot", .get, "/snapshots/{id}", .admin(.cluster)) { request throws(Problem) in
             let name = try request.name("snapshot name")
             let id = BackupID(name)
@@ -95,7 +98,9 @@ extension RouteEntry {
                     .snapshotNotFound, "the snapshot name must be latest, or an id from GET /snapshots")
             }
             return .fetch(id, BackupRange(request.http))
-        },
+        }
+        .parameter(.timeout, .longTimeout)
+        .errors(.snapshotNotFound, .storageFull),
     ]
 
     private static func backup(

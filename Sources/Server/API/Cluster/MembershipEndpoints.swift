@@ -51,17 +51,22 @@ extension RouteEntry {
             let spec = try member.spec(.new)
             guard let old = member.replaces else { return ChangeMembers { $0.specs = [spec] } }
             return ChangeMembers { $0.specs = [removalSpec(old), spec] }
-        },
+        }
+        .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         change("changeMember", .patch, "/members/{name}") { api, request throws(Problem) in
             let spec = try read(MemberFields(), request, api).spec(.known)
             return ChangeMembers { $0.specs = [spec] }
-        },
+        }
+        .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         change("removeMember", .delete, "/members/{name}") { api, request throws(Problem) in
             let name = try api.resourceName("member", request)
             return ChangeMembers { $0.specs = [removalSpec(name)] }
-        },
-        roleChange("promoteMember", "/members/{name}/promote", .voter),
-        roleChange("demoteMember", "/members/{name}/demote", .learner),
+        }
+        .errors(.memberNotFound, .unsafeMembership),
+        roleChange("promoteMember", "/members/{name}/promote", .voter)
+            .errors(.memberNotFound, .unsafeMembership),
+        roleChange("demoteMember", "/members/{name}/demote", .learner)
+            .errors(.memberNotFound, .unsafeMembership),
         RouteEntry(
             "setMembers", .put, "/members", .of(ChangeMembers.self), [.dryRun, .wait] + Parameter.routing
         ) { api, request throws(Problem) in
@@ -71,7 +76,8 @@ extension RouteEntry {
                 ReadPlan(
                     target: .query(dryRun(change)), freshness: try api.freshness(request.parameters),
                     traits: request.traits))
-        },
+        }
+        .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
     ]
 
     private static func change(

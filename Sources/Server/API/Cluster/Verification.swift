@@ -88,6 +88,8 @@ extension RouteEntry {
                 LocalPlan(view: .verify, freshness: freshness, traits: request.traits, target: request.target)
             )
         }
+        .parameter(.timeout, .longTimeout)
+        .errors(.upgradeUnfinished, .noLeader, .noQuorum)
     ]
 }
 

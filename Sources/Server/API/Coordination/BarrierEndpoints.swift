@@ -22,25 +22,34 @@ extension RouteEntry {
                     write(members, to: &json)
                 }
             }
-        },
+        }
+        .errors(.barrierNotFound),
         write(
             "putBarrier", .put, "/barriers/{barrier}", PutBarrier.self, isFenced: false,
-            render: render),
+            render: render
+        )
+        .errors(.alreadyExists),
         write(
             "arriveAtBarrier", .post, "/barriers/{barrier}/arrive", ArriveAtBarrier.self,
             isFenced: false,
-            render: render),
+            render: render
+        )
+        .errors(.barrierNotFound, .leaseNotFound, .alreadyExists, .barrierBroken, .otherGeneration),
         write(
             "leaveBarrier", .post, "/barriers/{barrier}/leave", LeaveBarrier.self,
             isFenced: false, render: render
-        ),
+        )
+        .errors(.barrierNotFound, .barrierBroken, .notArrived),
         write(
             "resetBarrier", .post, "/barriers/{barrier}/reset", ResetBarrier.self,
             isFenced: false, render: render
-        ),
+        )
+        .errors(.barrierNotFound),
         write(
             "deleteBarrier", .delete, "/barriers/{barrier}", DeleteBarrier.self,
-            isFenced: false, render: render),
+            isFenced: false, render: render
+        )
+        .errors(.barrierNotFound),
     ]
 
     private static func render<A: Action>(_ reply: Reply<A>) -> ResponseBody

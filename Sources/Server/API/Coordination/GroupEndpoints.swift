@@ -18,7 +18,8 @@ extension RouteEntry {
                 if canWait, !group.isSettled { return .wait }
                 return .json { write(group, in: keyspace, to: &$0) }
             }.awaiting(RowKey(.group, name))
-        },
+        }
+        .errors(.groupNotFound),
         // Returns a group member's partitions. With `wait`, responds once the assignment's generation
         // (version) is greater than `after`.
         read("getAssignment", "/groups/{group}/assignment", .read(.groups), [.worker, .after, .wait, .lease])
@@ -42,7 +43,9 @@ extension RouteEntry {
                     json.field("lease", member.lease)
                 }
             }.awaiting(.member(worker, of: name))
-        },
+        }
+        .parameter(.after, .init(.nonNegative))
+        .errors(.groupNotFound, .notAMember, .memberFenced),
         read("checkPartition", "/groups/{group}/check", .read(.groups), [.partition, .token]) {
             api, request throws(Problem) in
             let (name, parameters) = (try api.resourceName("group", request), request.parameters)
@@ -52,9 +55,13 @@ extension RouteEntry {
             }
             let token = try parameters.requiredNumber(.token, "the fencing token from the assignment")
             return .lookup { keyspace, _ in check(Int(partition), of: name, token, in: keyspace) }
-        },
+        }
+        .parameter(.token, .init(.nonNegative, .required))
+        .errors(.groupNotFound, .fenceStale),
         write(
-            "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, render: render),
+            "putGroup", .put, "/groups/{group}", PutGroup.self, isFenced: false, render: render
+        )
+        .errors(.groupNotEmpty),
         RouteEntry(
             "joinGroup", .post, joinPattern, .of(JoinGroup.self),
             [.worker, .ttl, .lease, .hold, .onDisconnect] + Parameter.routing
@@ -69,16 +76,23 @@ extension RouteEntry {
                 return .write(try plan(claim.join, .post, request, api, allowsHold: true, render: render))
             }
             return .write(try plan(claim, .post, request, api, allowsHold: true, render: render))
-        },
+        }
+        .errors(.groupNotFound, .notAMember, .memberFenced, .leaseNotFound),
         write(
             "syncGroup", .post, "/groups/{group}/sync", SyncGroup.self, isFenced: false,
-            render: render),
+            render: render
+        )
+        .errors(.groupNotFound, .notAMember, .otherGeneration),
         write(
             "leaveGroup", .post, "/groups/{group}/leave", LeaveGroup.self, isFenced: false,
-            render: render),
+            render: render
+        )
+        .errors(.groupNotFound, .notAMember),
         write(
             "deleteGroup", .delete, "/groups/{group}", DeleteGroup.self, isFenced: false,
-            render: render),
+            render: render
+        )
+        .errors(.groupNotFound),
     ]
 
     private static let joinPattern = "/groups/{group}/join"

@@ -19,7 +19,8 @@ extension RouteEntry {
                 json.field("oldest_age_ms", max(0, keyspace.lastTime.milliseconds - oldest.milliseconds))
                 json.field("oldest_enqueued_at", oldest.rfc3339)
             }
-        },
+        }
+        .errors(.queueNotFound),
         read("peekQueue", "/queues/{queue}/peek", .read(.queues), [.limit]) { api, request throws(Problem) in
             let name = try api.resourceName("queue", request)
             let limit = try request.parameters.number(.limit, in: 1...UInt64(Store.Limits.receiveCount)) ?? 10
@@ -27,28 +28,41 @@ extension RouteEntry {
                 json.list("items", keyspace.peek(queue, limit: Int(limit)))
                 json.field("ready", queue.ready)
             }
-        },
+        }
+        .parameter(.limit, .init(.count(upTo: Store.Limits.receiveCount), default: "10"))
+        .errors(.queueNotFound),
         write("putQueue", .put, "/queues/{queue}", PutQueue.self, from: .json) { reply in
             .json(reply.output.isNew ? 201 : 200) { write(settings: reply.output.queue, to: &$0) }
-        },
+        }
+        .errors(.badJSON, .invalid, .queueNotEmpty),
         write("enqueue", .post, "/queues/{queue}", Enqueue.self) { reply in
             .json(reply.output.isNew ? 201 : 200) { json in
                 json.field("id", reply.output.id.description)
                 if !reply.output.isNew { json.field("duplicate", true) }
                 json.field("revision", reply.output.revision)
             }
-        },
+        }
+        .errors(.queueFull),
         write("receiveMessages", .post, "/queues/{queue}/receive", ReceiveMessages.self) {
             reply in
             rawMessageResponse(reply).map { .raw($0) } ?? .fields(reply.output)
-        },
+        }
+        .errors(.queueNotFound),
         write("acknowledgeMessage", .post, "/queues/{queue}/ack", AcknowledgeMessage.self) { reply in
             .fields(reply.output) { $0.field("acknowledged", true) }
-        },
-        write("returnMessage", .post, "/queues/{queue}/nack", RequeueMessage.self),
-        write("extendMessage", .post, "/queues/{queue}/extend", ExtendMessage.self),
-        write("purgeQueue", .delete, "/queues/{queue}/messages", PurgeQueue.self),
-        write("deleteQueue", .delete, "/queues/{queue}", DeleteQueue.self),
+        }
+        .errors(.queueNotFound, .receiptExpired),
+        write("returnMessage", .post, "/queues/{queue}/nack", RequeueMessage.self)
+            .errors(.queueNotFound, .receiptExpired),
+        write("extendMessage", .post, "/queues/{queue}/extend", ExtendMessage.self)
+            .parameter(
+                .visibility, .init(.duration(1...Store.Limits.queueMilliseconds), .requiredButUndeclared)
+            )
+            .errors(.queueNotFound, .receiptExpired),
+        write("purgeQueue", .delete, "/queues/{queue}/messages", PurgeQueue.self)
+            .errors(.queueNotFound),
+        write("deleteQueue", .delete, "/queues/{queue}", DeleteQueue.self)
+            .errors(.queueNotFound),
     ]
 
     private static func write(listed queue: Queue, to json: inout JSONWriter) {

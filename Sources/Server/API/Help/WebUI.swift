@@ -85,6 +85,7 @@ extension RouteEntry {
         },
         RouteEntry("pageFile", .get, "/ui/{file}", .anonymous, []) { _, request throws(Problem) in
             .response(try WebUI.response(try request.name("file"), to: request.http))
-        },
+        }
+        .errors(.noSuchRoute),
     ]
 }

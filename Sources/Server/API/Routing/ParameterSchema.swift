@@ -1,10 +1,11 @@
-// The type, limits and default of a parameter, and how OpenAPI shows them.
+// The values that a parameter accepts. ParameterSchemaTests checks every schema against the handler.
 
-import JSON
+import Primitives
 import Store
 
-struct ParameterSchema: Equatable {
-    enum Kind: Equatable {
+/// The type, limits and default of a parameter.
+package struct ParameterSchema: Equatable, Sendable {
+    package enum Kind: Equatable, Sendable {
         /// May be given without a value.
         case flag
         /// A flag that earlier releases of the document typed as a boolean.
@@ -22,57 +23,18 @@ struct ParameterSchema: Equatable {
         case cappedDuration(ClosedRange<Int64>)
     }
 
-    enum Presence {
+    package enum Presence: Sendable {
         case optional, required
         /// Required by the server, but published as optional. Declaring it would break generated clients.
         case requiredButUndeclared
     }
 
-    var kind: Kind
-    var presence = Presence.optional
-    var defaultValue: String?
+    package let kind: Kind
+    package let presence: Presence
+    package var defaultValue: String?
 
     init(_ kind: Kind, _ presence: Presence = .optional, default defaultValue: String? = nil) {
         (self.kind, self.presence, self.defaultValue) = (kind, presence, defaultValue)
-    }
-
-    var json: JSONValue {
-        switch kind {
-        case .flag: .reference("schemas", "Flag")
-        case .boolean: .compact(["type": .string("boolean")])
-        case .integer(let range):
-            .compact([
-                "type": .string("integer"), "format": range.lowerBound == .min ? .string("int64") : nil,
-                "minimum": range.lowerBound == .min ? nil : .integer(range.lowerBound),
-                "maximum": range.upperBound == .max ? nil : .integer(range.upperBound),
-            ])
-        case .revision: .reference("schemas", "Revision")
-        case .text(let bytes):
-            .compact([
-                "type": .string("string"),
-                "minLength": bytes.flatMap { $0.lowerBound > 0 ? .integer(Int64($0.lowerBound)) : nil },
-                "maxLength": bytes.flatMap { $0.upperBound < .max ? .integer(Int64($0.upperBound)) : nil },
-            ])
-        case .pattern(let pattern): .compact(["type": .string("string"), "pattern": .string(pattern)])
-        case .choice(let description): .compact(["type": .string("string"), "enum": .strings(description)])
-        case .instant: .compact(["type": .string("string"), "format": .string("date-time")])
-        case .duration, .cappedDuration: .reference("schemas", "Duration")
-        }
-    }
-
-    /// Sentences for the description. The default is not put in the schema, because generated clients would
-    /// then always send it, and many parameters exclude each other.
-    var notes: [String] {
-        var notes: [String] = presence == .requiredButUndeclared ? ["Required."] : []
-        switch kind {
-        case .duration(let range):
-            notes.append("From \(Self.format(range.lowerBound)) to \(Self.format(range.upperBound)).")
-        case .cappedDuration(let range):
-            if range.lowerBound > 1 { notes.append("At least \(Self.format(range.lowerBound)).") }
-            if range.upperBound < .max { notes.append("Capped at \(Self.format(range.upperBound)).") }
-        default: break
-        }
-        return notes + (defaultValue.map { ["Default: \($0)."] } ?? [])
     }
 
     var isDuration: Bool {
@@ -83,7 +45,7 @@ struct ParameterSchema: Equatable {
     }
 
     /// Formats a duration in the largest unit that divides it.
-    static func format(_ milliseconds: Int64) -> String {
+    package static func format(_ milliseconds: Int64) -> String {
         if milliseconds == 0 { return "0s" }
         let units: [(name: String, size: Int64)] = [
             ("d", 86_400_000), ("h", 3_600_000), ("m", 60_000), ("s", 1_000),

@@ -1,11 +1,10 @@
-// The error codes that follow from what a route accepts.
+// The error codes with which a route can respond.
 
-import API
 import HTTP
 
 extension ProblemCode {
     /// The codes with which any request can be rejected, whatever its route.
-    static let onEveryRoute: [ProblemCode] = [
+    package static let onEveryRoute: [ProblemCode] = [
         .badRequest, .unknownParameter, .clockAhead, .unauthenticated, .originDenied, .encryptionNeeded,
         .certificateNeeded, .requestTimeout, .contentTooLarge, .uriTooLong, .unsupportedMediaType,
         .expectationFailed, .misdirectedHost, .rateLimited, .fieldsTooLarge, .internal, .notImplemented,
@@ -15,16 +14,21 @@ extension ProblemCode {
 
 extension RouteEntry {
     /// Whether the request can be forwarded to the leader.
-    var isLeaderRequest: Bool { parameters.contains(.redirect) }
+    package var isLeaderRequest: Bool { parameters.contains(.redirect) }
 
     /// A stream cannot be replayed, a transfer is not a log entry, and `/auth` routes that handle secrets
     /// reject the header.
-    var takesIdempotencyKey: Bool {
+    package var takesIdempotencyKey: Bool {
         isLeaderRequest && method != .get && name != "transferLeadership" && !isAuthRoute
     }
 
+    /// The route's codes besides ``ProblemCode/onEveryRoute``, in the order of the catalogue.
+    package var errorCodes: [ProblemCode] {
+        ProblemCode.allCases.filter(Set(impliedErrors + specificErrors).contains)
+    }
+
     /// The codes that follow from the route's permission and parameters.
-    var impliedErrors: [ProblemCode] {
+    private var impliedErrors: [ProblemCode] {
         var codes: [ProblemCode] = []
         if permission != "none" { codes.append(.permissionDenied) }
         if parameters.contains(where: { schema(of: $0)?.isDuration == true }) { codes.append(.badDuration) }
