@@ -48,6 +48,10 @@ sleep 1
 release
 wait "$deferred"
 check "and a response that had to wait is complete" test "$(jq -c . "$WORK/deferred" | wc -c)" -gt 3000000
+stall 300 '/raft/log?from=5'
+sleep 1
+release
+check "the Raft log is served after a burst of requests for it" get --retry 3 -o /dev/null "$(url 1)/raft/log?from=5"
 check "the node stayed within its 128 MiB ($(peak))" [ "$(peak)" -le 128 ]
 
 begin

@@ -57,7 +57,8 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func outputCount(of handle: RequestHandle) -> Int { 0 }
     func reportDrain(of handle: RequestHandle) {}
     func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}
-    func dropReaders(stalledFor duration: Instant.TimeAmount) {}
+    private(set) var hasDroppedReaders = false
+    func dropReaders(stalledFor duration: Instant.TimeAmount) { hasDroppedReaders = true }
     func watch(_ handle: RequestHandle, _ isWatched: Bool) {}
     func beginLongPoll(on handle: RequestHandle) {}
     func expectLife(of handle: RequestHandle, within timeout: Instant.TimeAmount) {}

@@ -62,6 +62,15 @@ import Testing
         #expect(put() && probe.published == nil)
     }
 
+    @Test func `clients that have stopped reading are disconnected while memory is full`() {
+        check()
+        #expect(!harness.transport.hasDroppedReaders)
+        probe.usedMemory = 1 << 30
+        harness.advance(by: ResourceMonitor.idleCheckInterval)
+        check()
+        #expect(harness.transport.hasDroppedReaders)
+    }
+
     @Test func `an idle node notices a shortage within half a second`() {
         check()
         check()

@@ -103,7 +103,7 @@ final class InputRouter: EnvironmentAccess {
             doctor.recordSync(took, at: now)
             explainer.recordDurable(sequence)
         case .inspected(IncrementalScheduler.token, let entries): backups.appendEntries(entries)
-        case .inspected(let token, let entries): queries.respondWithLog(token, entries)
+        case .inspected(let token, let entries): queries.finishLogRead(token, entries)
         case .size(let bytes): metrics.logBytes = bytes
         case .storage(let isShort):
             resources.recordLogSpace(isShort: isShort)

@@ -226,7 +226,7 @@ private func run(
     try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
     let disk = try Mailbox<LogCommand>(capacity: 65_536)
     let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
-    let longReads = try Mailbox<LongRead?>(capacity: 256)
+    let longReads = try Mailbox<LongRead?>(capacity: 2)  // One read, and the signal to stop.
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
     let backups = try Mailbox<BackupCommand>(capacity: 256)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()

@@ -245,7 +245,7 @@ final class HostedReplica: LoopComponent {
 
     /// Whether no request waits for this replica.
     var isIdle: Bool {
-        core.pending.isEmpty && waiters.isEmpty && reads.backgroundReadCount == 0 && membershipWaits.isEmpty
+        core.pending.isEmpty && waiters.isEmpty && !reads.hasBackgroundReads && membershipWaits.isEmpty
     }
 
     /// Ends all waiting requests and streams at shutdown.

@@ -27,6 +27,10 @@ final class NodeQueryHandler: EnvironmentAccess {
     private let downloads: BackupDownloads
     private let diagnostics: DiagnosticsEndpoint
     private let exporter: MetricsExporter
+    /// The reads of the Raft log that the disk thread has not returned yet.
+    private var pendingLogReads = 0
+    /// Each read may hold more than 1 MiB of entries, which no memory budget counts.
+    private static let maxPendingLogReads = 16
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, waiters: Waiters, trail: TransitionLog,
@@ -108,12 +112,7 @@ final class NodeQueryHandler: EnvironmentAccess {
         case .verify: consistency.verify(plan, on: handle)
         case .inbox(let query) where query.wait != nil && !inboxReader.isReady(for: plan):
             longPolls.park(handle, .message(plan), until: now + (query.wait ?? .zero), plan.traits)
-        case .raftLog(let from, let limit):
-            let first = max(from ?? core.node.replica.raft.firstIndex, core.node.replica.raft.firstIndex)
-            let end = min(first + UInt64(limit), core.node.replica.raft.durableIndex.next)
-            let token = core.pending.insert(.log(handle, plan))
-            guard first < end else { return respondWithLog(token, []) }
-            diskQueue.deliver(.inspect(token: token, first..<end))
+        case .raftLog(let from, let limit): readLog(from: from, limit: limit, plan, on: handle)
         default:
             respond(plan, on: handle)
         }
@@ -148,8 +147,27 @@ final class NodeQueryHandler: EnvironmentAccess {
             handle, responder.nativeAPI.render(local: plan, status: status, context: core.responseContext()))
     }
 
-    func respondWithLog(_ token: UInt64, _ entries: [Entry]) {
+    private func readLog(from: LogIndex?, limit: Int, _ plan: LocalPlan, on handle: RequestHandle) {
+        let first = max(from ?? .zero, core.node.replica.raft.firstIndex)
+        let end = core.node.replica.raft.durableIndex.next
+        guard first < end else { return respond(plan, with: [], on: handle) }
+        guard pendingLogReads < Self.maxPendingLogReads else {
+            return responder.reject(
+                handle, .overloaded, plan.traits, detail: "too many reads of the Raft log are in progress")
+        }
+        pendingLogReads += 1
+        let token = core.pending.insert(.log(handle, plan))
+        diskQueue.deliver(.inspect(token: token, first..<min(first + UInt64(limit), end)))
+    }
+
+    /// Handles the log entries that the disk thread has read.
+    func finishLogRead(_ token: UInt64, _ entries: [Entry]) {
+        pendingLogReads -= 1
         guard case .log(let handle, let plan) = core.pending.remove(token) else { return }
+        respond(plan, with: entries, on: handle)
+    }
+
+    private func respond(_ plan: LocalPlan, with entries: [Entry], on handle: RequestHandle) {
         var status = statusReporter.status()
         status.logEntries = entries.map { entry in
             NodeStatus.LogEntry(

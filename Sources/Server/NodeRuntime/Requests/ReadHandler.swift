@@ -18,7 +18,6 @@ final class ReadHandler: LoopComponent {
     private let inFlight: InFlightRequests
     private let waiters: Waiters
     private let callers: Callers
-    private let longReadQueue: Mailbox<LongRead?>
     private let buffers: ResponseBuffers
     private let responder: Responder
     private let permissions: PermissionChecker
@@ -26,8 +25,7 @@ final class ReadHandler: LoopComponent {
     private let longPolls: LongPollManager
     private let streamer: StreamManager
     private let watches: WatchManager
-    /// The number of responses being rendered on the read thread.
-    private(set) var backgroundReadCount = 0
+    private var longReads: LongReadScheduler
     /// Reads that wait until the revision history is complete, at most one per connection.
     private var historicalReads: [(handle: RequestHandle, plan: ReadPlan, deadline: Instant)] = []
 
@@ -43,7 +41,7 @@ final class ReadHandler: LoopComponent {
         self.inFlight = inFlight
         self.waiters = waiters
         self.callers = callers
-        self.longReadQueue = longReadQueue
+        longReads = LongReadScheduler(thread: longReadQueue)
         self.buffers = buffers
         self.responder = responder
         self.permissions = permissions
@@ -56,6 +54,8 @@ final class ReadHandler: LoopComponent {
     func register(with scheduler: TurnScheduler) {
         scheduler.on(.deliver) { [self] in if !historicalReads.isEmpty { resumeHistoricalReads() } }
     }
+
+    var hasBackgroundReads: Bool { !longReads.isIdle }
 
     /// Resumes a long poll.
     func resume(_ waiter: Waiter, plan: ReadPlan, isOver: Bool) {
@@ -264,17 +264,16 @@ final class ReadHandler: LoopComponent {
             handle: handle, plan: plan, keyspace: permissions.visibleKeyspace(on: handle), context: context,
             deadline: deadline, isFinal: isFinal)
         read.context.isOffloaded = true
-        guard longReadQueue.post(read) else {
+        guard longReads.submit(read) else {
             return responder.reject(
                 handle, .overloaded, plan.traits, detail: "too many large listings are in progress")
         }
-        backgroundReadCount += 1
         permissions.recordVisibleKeys(of: plan, on: handle)
     }
 
     /// Handles a response that the read thread has rendered.
     func finishBackgroundRead(_ result: LongReadResult) {
-        backgroundReadCount -= 1
+        longReads.advance(isWaiting: transport.isWaiting)
         guard transport.isWaiting(result.handle) else { return }
         if case .wait = result.response {
             let plan = result.plan

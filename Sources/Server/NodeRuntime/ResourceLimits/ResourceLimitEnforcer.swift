@@ -105,9 +105,11 @@ final class ResourceLimitEnforcer: LoopComponent {
         usage.nextCheck = now + ResourceMonitor.checkInterval
         usage.expireReports(at: now)
         checkMemory()
-        // Disconnect clients that have stopped reading. They would otherwise block all large responses until
-        // the write timeout.
-        if !buffers.hasSpareMemory { transport.dropReaders(stalledFor: .seconds(2)) }
+        // Disconnect clients that have stopped reading. Until the write timeout they would block all large
+        // responses, and an unread export would keep overwritten values in memory.
+        if !buffers.hasSpareMemory || usage.memoryPressure != nil {
+            transport.dropReaders(stalledFor: .seconds(2))
+        }
         diskSpace.check()
         usage.diskPressure = diskSpace.shortage
         let leader = core.node.replica.raft.leader
