@@ -68,7 +68,7 @@ public struct HTTPServer: ~Copyable {
     var finishedHandshakes: [HandshakeWorker.Completion] = []
     /// The connections whose TLS records were read in this event loop iteration and are not decrypted yet.
     var pendingDecryption: [ConnectionID] = []
-    let reserve: Reserve
+    private(set) var reserve: Reserve
     /// The connections that were admitted beyond ``maxConnections`` into reserved slots, oldest first.
     var reserved: [UInt32] = []
     var acceptor: Acceptor
@@ -121,6 +121,12 @@ public struct HTTPServer: ~Copyable {
 
     /// The listening address, with the actual port.
     public var boundAddress: SocketAddress { acceptor.address }
+
+    /// Changes the number of reserved slots. Connections that already hold one stay open.
+    public mutating func setReservedSlots(_ count: Int) {
+        precondition(count > 0)
+        reserve.slots = count
+    }
 
     /// The number of open connections, including those in reserved slots.
     public var openConnections: Int { table.count }

@@ -64,6 +64,8 @@ final class HTTPTransport: EnvironmentAccess {
 
     func flush(on poller: borrowing Poller) { server.flush(at: now, on: poller, into: &inbound) }
 
+    func setReservedSlots(_ count: Int) { server.setReservedSlots(count) }
+
     // MARK: Statistics and shutdown
 
     var counters: HTTPServer.Counters { server.counters }
@@ -168,7 +170,6 @@ extension HTTPTransport: ClientTransport {
         guard let connection = handles.connection(of: handle) else { return .zero }
         return server.silence(of: connection)
     }
-
 }
 
 extension HTTPTransport: ConnectionAccounting {

@@ -10,13 +10,15 @@ import TLS
 
 /// The number of descriptors reserved for each purpose.
 struct DescriptorBudget: Equatable {
-    /// Inbound peer connections, in addition to those of clients.
+    /// Inbound peer connections that are always available, in addition to those of clients.
     static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
-    /// Further outbound peer connections, four to each member of the largest cluster. They are used only as
-    /// far as the descriptor limit leaves room for them.
-    static let largeClusterUse = 4_000
+    /// The most connections that one peer opens to another.
+    static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
+    /// Further peer connections, in both directions, for the largest cluster of 1,000 members. They are used
+    /// only as far as the descriptor limit leaves room for them.
+    static let largeClusterUse = 2 * connectionsPerPeer * 1_000
     /// The minimum number of client connections, however low the descriptor limit is.
     static let minClientConnections = 16
 
@@ -29,9 +31,19 @@ struct DescriptorBudget: Equatable {
             clients, max(Self.minClientConnections, descriptors - Self.peerConnections - Self.internalUse))
     }
 
-    /// Returns how many outbound peer connections fit in `descriptors` beyond those in ``internalUse``.
+    /// Returns how many further peer connections fit in `descriptors`, in each direction.
     static func sparePeerConnections(clients: Int, descriptors: Int) -> Int {
-        max(0, descriptors - Self.descriptors(for: clients) - HandshakeWorker.descriptors)
+        max(0, descriptors - Self.descriptors(for: clients) - HandshakeWorker.descriptors) / 2
+    }
+
+    /// Returns how many inbound connections to reserve for this many peers.
+    static func reservedSlots(peers: Int, spare: Int) -> Int {
+        peerConnections + min(peers * connectionsPerPeer, spare)
+    }
+
+    /// Returns the number of peers to which all outbound connections can stay open.
+    static func supportedPeers(spare: Int) -> Int {
+        (PeerTransport.Limits().idleConnections + spare) / connectionsPerPeer
     }
 
     /// Returns the number of descriptors needed for this many clients.
@@ -71,7 +83,14 @@ func makeServer(
 /// Returns the transport's limits, with as many idle connections as the descriptor limit allows.
 func peerLimits(_ configuration: NodeConfiguration) -> PeerTransport.Limits {
     var limits = PeerTransport.Limits()
-    limits.idleConnections += DescriptorBudget.sparePeerConnections(
-        clients: configuration.httpMaxConnections, descriptors: ProcessLimits.raiseDescriptorLimit(0))
+    limits.idleConnections += configuration.sparePeerConnections
     return limits
+}
+
+extension NodeConfiguration {
+    /// How many further peer connections the process's descriptor limit allows, in each direction.
+    var sparePeerConnections: Int {
+        DescriptorBudget.sparePeerConnections(
+            clients: httpMaxConnections, descriptors: ProcessLimits.raiseDescriptorLimit(0))
+    }
 }

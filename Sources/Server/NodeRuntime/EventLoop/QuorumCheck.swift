@@ -23,14 +23,14 @@ struct QuorumCheck {
         var causes: [String] = []
         if !silent.isEmpty {
             causes.append(
-                "\(nameList(silent)) \(silent.count == 1 ? "does" : "do") not answer \(name(localID))")
+                "\(nameList(silent)) \(silent.count == 1 ? "does" : "do") not respond to \(name(localID))")
         }
         if !waiting.isEmpty {
             causes.append("\(nameList(waiting)) \(waiting.count == 1 ? "has" : "have") no vote yet")
         }
         let noun = configuration.members.count == voters.count ? "nodes" : "voters"
-        return "no quorum: \(causes.joined(separator: ", and ")): of \(voters.count) \(noun) "
-            + "\(Quorum.majority(of: voters.count)) are needed"
+        return "no quorum: \(causes.joined(separator: ", and ")); a quorum is "
+            + "\(Quorum.majority(of: voters.count)) of \(voters.count) \(noun)"
     }
 }
 

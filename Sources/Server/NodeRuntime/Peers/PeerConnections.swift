@@ -10,6 +10,7 @@ final class PeerConnections: LoopComponent {
     private let formatLevels: FormatLevelManager
     /// Each peer's inbound connections, indexed like the node's links.
     private var byLink: [Set<ConnectionID>]
+    private var hasWarned = false
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, http: HTTPTransport, injector: FaultInjector?,
@@ -21,6 +22,7 @@ final class PeerConnections: LoopComponent {
         self.injector = injector
         self.formatLevels = formatLevels
         byLink = Array(repeating: [], count: environment.memberList.peers.count)
+        reserveSlots()
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -38,7 +40,24 @@ final class PeerConnections: LoopComponent {
         return true
     }
 
-    func reorder(_ oldIndices: [Int?]) { byLink = oldIndices.map { $0.map { byLink[$0] } ?? [] } }
+    func reorder(_ oldIndices: [Int?]) {
+        byLink = oldIndices.map { $0.map { byLink[$0] } ?? [] }
+        reserveSlots()
+    }
+
+    /// Ensures that every peer can connect while clients use all of their connections.
+    private func reserveSlots() {
+        let spare = configuration.sparePeerConnections
+        http.setReservedSlots(DescriptorBudget.reservedSlots(peers: byLink.count, spare: spare))
+        let supported = DescriptorBudget.supportedPeers(spare: spare)
+        guard byLink.count > supported, !hasWarned else { return }
+        hasWarned = true
+        report(
+            .warning(
+                "the limit on open files leaves room for connections to \(supported) peers, but there are "
+                    + "\(byLink.count), which can cause needless elections: raise `ulimit -Hn` or lower "
+                    + "--max-connections"))
+    }
 
     private func remove(_ handle: RequestHandle) {
         guard let connection = http.connection(of: handle) else { return }
