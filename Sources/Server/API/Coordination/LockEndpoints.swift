@@ -17,7 +17,7 @@ extension RouteEntry {
         )
         .parameter(.wait, .acquireWait)
         .parameter(.mode, .init(.choice(["write", "read"]), default: "write"))
-        .errors(.leaseNotFound, .lockHeld),
+        .errors(.leaseNotFound, .lockHeld, .tooManyWaiters),
         route(
             .renewLock, .post, "/locks/{name}/renew", .of(RenewLock.self, .lock), [.token] + Parameter.routing
         )
@@ -46,7 +46,7 @@ extension RouteEntry {
             [.candidate, .value, .ttl, .lease, .wait, .priority, .hold] + Parameter.routing
         )
         .parameter(.wait, .acquireWait)
-        .errors(.leaseNotFound, .electionLost),
+        .errors(.leaseNotFound, .electionLost, .tooManyWaiters),
         route(
             .proclaim, .post, "/elections/{name}/proclaim", .of(ProclaimValue.self),
             [.token, .value] + Parameter.routing
@@ -90,7 +90,7 @@ extension RouteEntry {
             [.permits, .owner, .ttl, .lease, .wait, .hold] + Parameter.routing
         )
         .parameter(.wait, .acquireWait)
-        .errors(.leaseNotFound, .semaphoreNotFound, .noPermits, .invalid),
+        .errors(.leaseNotFound, .semaphoreNotFound, .noPermits, .tooManyWaiters, .invalid),
         route(
             .renewSemaphore, .post, "/semaphores/{name}/renew", .of(RenewLock.self, .semaphore),
             [.token] + Parameter.routing

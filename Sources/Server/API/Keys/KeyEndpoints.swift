@@ -55,7 +55,9 @@ extension RouteEntry {
         route(.compaction, .get, "/compaction", .read(.cluster), Parameter.freshness),
         route(
             .changeCompaction, .patch, "/compaction", .admin(.cluster),
-            [.maxAge, .minRevisions, .maxRevisions, .maxBytes] + Parameter.routing),
+            [.maxAge, .minRevisions, .maxRevisions, .maxBytes] + Parameter.routing
+        )
+        .errors(.invalid),
     ]
 
     static let watching: [RouteEntry] = [

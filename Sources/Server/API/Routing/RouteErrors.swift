@@ -33,13 +33,12 @@ extension RouteEntry {
         if permission != "none" { codes.append(.permissionDenied) }
         if parameters.contains(where: { schema(of: $0)?.isDuration == true }) { codes.append(.badDuration) }
         if parameters.contains(.consistency) { codes += [.futureRevision, .noLeader, .noQuorum, .tooStale] }
-        if parameters.contains(.wait) { codes.append(.tooManyWaiters) }
         if parameters.contains(.fence) { codes.append(.fenceStale) }
         if takesIdempotencyKey { codes.append(.idempotencyKeyReused) }
         if isLeaderRequest {
             codes += [
                 .requestCancelled, .upgradeUnfinished, .notLeader, .noLeader, .noQuorum, .storageFull,
-                .forwardLoop, .outcomeUnknown, .quotaExceeded, .memoryFull,
+                .outcomeUnknown, .quotaExceeded, .memoryFull,
             ]
         }
         return codes

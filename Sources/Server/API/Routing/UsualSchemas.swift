@@ -51,8 +51,7 @@ extension Parameter {
     package var usualSchema: ParameterSchema? {
         switch self {
         case .meta, .history, .keys, .count, .ifAbsent, .prev, .mustExist, .all, .dryRun, .redirect,
-            .keepLease,
-            .hold, .uncertainty, .snapshot, .verbose, .full, .watch, .here, .explain, .pretty:
+            .keepLease, .hold, .uncertainty, .snapshot, .verbose, .full, .watch, .here, .explain, .pretty:
             .init(.flag)
         case .move, .final: .init(.boolean)
         case .enabled: .init(.boolean, .required)
@@ -68,9 +67,7 @@ extension Parameter {
         case .forward: .init(.choice(["never", "always"]))
         case .maxLag: .init(.cappedDuration(0...Int64.max))
         case .timeout:
-            .init(
-                .timeout,
-                default: ParameterSchema.format(Int64(limits.timeout.milliseconds)))
+            .init(.timeout, default: ParameterSchema.format(Int64(limits.timeout.milliseconds)))
         case .wait: .init(.duration(0...Int64(limits.maximumWait.milliseconds)))
         case .limit: .init(.count(upTo: limits.maximumPageCount), default: "\(limits.pageCount)")
         case .max: .init(.count(upTo: 1_000_000_000))

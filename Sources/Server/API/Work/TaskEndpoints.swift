@@ -29,31 +29,31 @@ extension RouteEntry {
             [.token] + Parameter.fenced
         )
         .parameter(.token, .claimToken)
-        .errors(.taskNotFound, .notHolder, .taskFinished),
+        .errors(.taskNotFound, .notHolder),
         route(
             .progressTask, .post, "/tasks/{task}/progress", .of(ReportTaskProgress.self, .task),
             [.token] + Parameter.fenced
         )
         .parameter(.token, .claimToken)
-        .errors(.taskNotFound, .notHolder, .taskFinished),
+        .errors(.taskNotFound, .notHolder),
         route(
             .completeTask, .post, "/tasks/{task}/complete", .of(CompleteTask.self, .task),
             [.token] + Parameter.fenced
         )
         .parameter(.token, .claimToken)
-        .errors(.taskNotFound, .notHolder, .taskFinished),
+        .errors(.taskNotFound, .notHolder),
         route(
             .failTask, .post, "/tasks/{task}/fail", .of(FailTask.self, .task),
             [.token, .final] + Parameter.fenced
         )
         .parameter(.token, .claimToken)
-        .errors(.taskNotFound, .notHolder, .taskFinished),
+        .errors(.taskNotFound, .notHolder),
         route(
             .releaseTask, .post, "/tasks/{task}/release", .of(ReleaseTask.self, .task),
             [.token] + Parameter.fenced
         )
         .parameter(.token, .claimToken)
-        .errors(.taskNotFound, .notHolder, .taskFinished),
+        .errors(.taskNotFound, .notHolder),
         route(
             .listWorkers, .get, "/workers", .read(.workers, .some), Parameter.freshness + [.limit, .cursor]),
         route(
