@@ -189,6 +189,15 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(details.dropFirst().allSatisfy { $0.hasSuffix("peer secret of n1.") })
     }
 
+    @Test func `a node that is left over from before a restore is not advised to start its peers`() {
+        let stats = members { for index in $0.peers.indices { gone(&$0.peers[index], .wrongNode) } }
+        let findings = stats.findings(by: reporter)
+        #expect(findings[0].detail.contains("a different node responds at the URLs of n2 and n3"))
+        #expect(!findings[0].next.contains("systemctl"))
+        #expect(
+            findings.count == 3 && findings.dropFirst().allSatisfy { $0.detail.contains("--cluster-name") })
+    }
+
     @Test func `stats produce the expected findings, covering every finding code`() {
         for (stats, codes) in Self.cases {
             let found = stats.findings(by: reporter)

@@ -111,6 +111,7 @@ token=$(json "${R[@]}" "$a/auth/tokens" --json '{"name":"ci","user":"zoe","prefi
 T=(-H "$(bearer "$(jq -r .token <<<"$token")")")
 same "a token writes within its prefix" 201 "$(status "${T[@]}" -X PUT "$b/kv/app/ci/1" -d 1)"
 same "and not beside it" 403 "$(status "${T[@]}" -X PUT "$b/kv/app/other" -d 1)"
+check "the error names the token as the cause" grep -q "with this token" <<<"$(curl -s -m 10 "${T[@]}" -X PUT "$b/kv/app/other" -d 1)"
 json "${R[@]}" -X DELETE "$c/auth/tokens/$(jq -r .id <<<"$token")" >/dev/null
 same "until it is ended" 401 "$(status "${T[@]}" -X PUT "$b/kv/app/ci/1" -d 1)"
 same "no list tells a secret" 0 "$(json "${R[@]}" "$a/auth/tokens" | grep -c "$(jq -r .token <<<"$token" | cut -d- -f3)" || true)"

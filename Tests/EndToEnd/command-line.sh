@@ -153,7 +153,7 @@ dead_is_shown() { "$PARLEY_BIN" members --endpoints "$(url $((l % 3 + 1))),$(url
 check "members: the dead one, and how far behind it is" within 20 dead_is_shown
 other=$((l % 3 + 1))
 end 9 "$other"
-cause_is_told() { grep -qE 'n[123] and n[123] do not answer n[123]: of 3 nodes 2 are needed' <("$PARLEY_BIN" leader 2>&1); }
+cause_is_told() { grep -qE 'n[123] and n[123] do not respond to n[123]; a quorum is 2 of 3 nodes' <("$PARLEY_BIN" leader 2>&1); }
 check "an error says who is dead" within 30 cause_is_told
 start "$l"
 start "$other"

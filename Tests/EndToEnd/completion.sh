@@ -20,7 +20,7 @@ is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
 
 start 1
 check "a new cluster names the members that it waits for" \
-    within 10 shows 'no quorum: n2 and n3 do not answer n1' "$(url 1)/readyz"
+    within 10 shows 'no quorum: n2 and n3 do not respond to n1' "$(url 1)/readyz"
 start 2; start 3
 wait_ready
 within 20 can_change
@@ -72,7 +72,7 @@ at 1 transfer n1
 end KILL 3
 get -o /dev/null -X PUT "$(url 1)/kv/b" -d 1
 end KILL 2
-missing='no quorum: n2 and n3 do not answer n[17]: of 3 voters 2 are needed'
+missing='no quorum: n2 and n3 do not respond to n[17]; a quorum is 2 of 3 voters'
 check "a leader that loses its quorum says so to a write" shows "$missing" -X PUT "$(url 1)/kv/c?timeout=2s" -d 1
 for i in 1 7; do
     check "n$i says so in /readyz" within 10 shows "$missing" "$(url "$i")/readyz"

@@ -105,7 +105,7 @@ sleep 1
 signal STOP 1
 signal STOP 2
 check "a watch on an isolated node ends" within 15 grep -q no_quorum "$WORK/stream"
-check "and the node names the missing voters" grep -q "n1 and n2 do not answer" <<<"$(curl -s -m 5 "$(url 3)/readyz?verbose")"
+check "and the node names the missing voters" grep -q "n1 and n2 do not respond to" <<<"$(curl -s -m 5 "$(url 3)/readyz?verbose")"
 signal CONT 1
 signal CONT 2
 wait_ready

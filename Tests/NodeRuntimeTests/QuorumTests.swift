@@ -95,13 +95,13 @@ private func configuration(
         #expect(failure(members, unreachable: [3, 4, 5]) == nil)
         #expect(
             failure(members, unreachable: [2, 3])
-                == "no quorum: n2 and n3 do not answer n1: of 3 voters 2 are needed")
+                == "no quorum: n2 and n3 do not respond to n1; a quorum is 2 of 3 voters")
     }
 
     @Test func `a voter that abstains does not count`() {
         #expect(
             failure(configuration([1, 2, 3]), unreachable: [3], abstaining: [2])
-                == "no quorum: n3 does not answer n1, and n2 has no vote yet: of 3 nodes 2 are needed")
+                == "no quorum: n3 does not respond to n1, and n2 has no vote yet; a quorum is 2 of 3 nodes")
     }
 
     @Test func `a joint configuration needs both majorities`() {

@@ -283,6 +283,16 @@ import Testing
         #expect(nodes[0].report?.commitIndex == 15)
         #expect(nodes[1].report == nil && nodes[1].failure != nil)
     }
+
+    @Test func `status reports rejected credentials as such, not as an unavailable cluster`() throws {
+        let body = #"{"code":"unauthenticated","status":401,"detail":"the token was revoked"}"#
+        let node = try FakeEndpoint(.response(401, body: body), .response(401, body: body))
+        defer { node.stop() }
+        var client = try client(node.url)
+        let error = #expect(throws: ClientError.self) { try client.status() }
+        guard case .refused(let problem) = error else { throw try #require(error) }
+        #expect(problem.code == "unauthenticated")
+    }
 }
 
 @Suite struct EndpointTests {

@@ -93,7 +93,7 @@ enum TokenFile {
     static func token(in bytes: [UInt8], from origin: String) throws(CommandFailure) -> String {
         let text = secretText(bytes).filter { !$0.isNewline }
         guard !text.isEmpty, text.utf8.allSatisfy({ (33...126).contains($0) }) else {
-            throw .usage("\(origin) holds no token: create one with parley login")
+            throw .usage("\(origin) does not contain a token: create one with parley login")
         }
         return text
     }

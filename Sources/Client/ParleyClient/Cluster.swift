@@ -100,23 +100,28 @@ extension ClusterClient {
         return (json.text("from") ?? "", json.text("to") ?? "", json.number("term") ?? 0, response.body)
     }
 
-    /// Queries each endpoint and each member in turn for its own status. Throws only if no node responds.
+    /// Queries each endpoint and each member in turn for its own status. Throws only if no node reports it:
+    /// ``ClientError/refused(_:)`` if the credentials are the cause.
     public mutating func status() throws(ClientError) -> [NodeStatus] {
         var nodes: [NodeStatus] = []
-        // If the member list is unavailable, query only the endpoints.
-        if let members = try? members(consistency: .stale) {
-            for member in members.items {
+        var denial: ClientError?
+        do throws(ClientError) {
+            for member in try members(consistency: .stale).items {
                 guard let url = member.text("url"),
                     let endpoint = Endpoint(url)?.with(credentialsOf: endpoints[0])
                 else { continue }
                 nodes.append(NodeStatus(name: member.text("name") ?? "", endpoint: endpoint))
             }
+        } catch {
+            // Without the member list, query only the endpoints.
+            if case .refused(let problem) = error, [401, 403].contains(problem.status) { denial = error }
         }
         let unlisted = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
         nodes += unlisted.map { NodeStatus(name: "", endpoint: $0) }
         for index in nodes.indices { report(into: &nodes[index]) }
         nodes = merged(nodes)
         guard nodes.contains(where: { $0.report != nil }) else {
+            if let denial { throw denial }
             throw .unavailable(
                 nodes.map { "\($0.endpoint): \($0.failure ?? "")" }.joined(separator: "; "), nil)
         }

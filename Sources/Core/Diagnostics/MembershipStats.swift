@@ -53,6 +53,9 @@ package struct MembershipStats: DiagnosticCheck {
 
         fileprivate var rejectsCredentials: Bool { queryResult == .rejected(status: 403) }
 
+        /// Whether a node responds at the member's URL, but with another identity or history.
+        fileprivate var isForeign: Bool { queryResult == .wrongNode || queryResult == .foreignHistory }
+
         /// Whether the member counts as down. A member that has been unresponsive only briefly is not
         /// counted, because the problem may be transient.
         fileprivate var isDown: Bool {
@@ -110,7 +113,8 @@ package struct MembershipStats: DiagnosticCheck {
     }
 
     private func quorumFindings(_ reporter: ReportingNode) -> [Finding] {
-        let down = peers.filter { $0.isDown && !$0.rejectsCredentials }.map(\.name)
+        let foreign = peers.filter(\.isForeign).map(\.name)
+        let down = peers.filter { $0.isDown && !$0.rejectsCredentials && !$0.isForeign }.map(\.name)
         let rejecting = peers.filter { $0.isDown && $0.rejectsCredentials }.map(\.name)
         let next = "parley status --endpoints \(reporter.url)"
         guard availableVoters >= quorum else {
@@ -122,6 +126,10 @@ package struct MembershipStats: DiagnosticCheck {
                     ? nil
                     : "\(formatList(rejecting)) \(plural(rejecting.count, "rejects", "reject")) "
                         + "its credentials",
+                foreign.isEmpty
+                    ? nil
+                    : "a different node responds at the \(plural(foreign.count, "URL", "URLs")) of "
+                        + formatList(foreign),
                 others.isEmpty ? nil : "\(formatList(others)) \(plural(others.count, "has", "have")) no vote",
             ]
             return [
@@ -130,7 +138,7 @@ package struct MembershipStats: DiagnosticCheck {
                     "\(reporter.node) needs \(quorum) of \(voters) voters for a quorum, but only "
                         + "\(availableVoters) \(plural(availableVoters, "is", "are")) available: "
                         + "\(formatList(parts.compactMap { $0 })).",
-                    on: down + rejecting + others,
+                    on: down + rejecting + foreign + others,
                     since: leaderless == .zero ? nil : reporter.ago(leaderless),
                     [
                         Evidence("there", availableVoters), Evidence("needed", quorum),
@@ -199,8 +207,11 @@ package struct MembershipStats: DiagnosticCheck {
         }
         if peer.queryResult == .wrongNode {
             return makeFinding(
-                .wrongNode, "A different node responds at \(peer.url), the URL of \(peer.name).",
-                next: "parley doctor --endpoints \(peer.url)  # and compare --cluster on both")
+                .wrongNode,
+                "A different node responds at \(peer.url), the URL of \(peer.name). If one of the two is "
+                    + "left over from before a restore, stop it, move its data directory aside, and start it "
+                    + "again with the --cluster-name of the others and --join.",
+                next: "parley doctor --endpoints \(peer.url)  # and compare --cluster and --cluster-name")
         }
         if peer.rejectsCredentials {
             // A 403 does not show which side is wrong, so only a node with a quorum blames the peer.

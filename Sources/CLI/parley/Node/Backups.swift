@@ -32,7 +32,7 @@ struct Backup: ParsableCommand {
             }
             progress.finish()
             Terminal.line(
-                "sound: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
+                "valid: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
                     + "\(backup.time.rfc3339), \(backup.bytes) bytes")
         }
     }

@@ -273,7 +273,7 @@ extension HTTPAPI {
     static func problem(_ rejection: MembershipRejection) -> Problem {
         switch rejection {
         case .notFound(let name):
-            Problem(.memberNotFound, "there is no member '\(name)', and a new one needs a peer_url")
+            Problem(.memberNotFound, "there is no member '\(name)'; to add a member, give its peer_url")
                 .with("member", .text(name))
         case .exists(let name):
             Problem(.alreadyExists, "a member named '\(name)' already exists").with("member", .text(name))

@@ -58,13 +58,13 @@ extension HTTPAPI {
         case .held(let block): return problem(block, context)
         case .notHolder(let lock, let token):
             return Problem(
-                .notHolder, "\(lock.kind.nameWithArticle) '\(lock.name)' is not held with token \(token)"
+                .notHolder, "\(lock.kind) '\(lock.name)' is not held with token \(token)"
             ).with("name", .text(lock.name))
         case .notFound(let lock):
             let detail =
                 lock.kind == .semaphore
                 ? "there is no semaphore '\(lock.name)'"
-                : "\(lock.kind.nameWithArticle) '\(lock.name)' has no holder and no waiters"
+                : "\(lock.kind) '\(lock.name)' has no holder and no waiters"
             return Problem(lock.kind == .semaphore ? .semaphoreNotFound : .lockNotFound, detail)
                 .with("name", .text(lock.name))
         case .tooManyWaiters(let lock):
@@ -84,7 +84,7 @@ extension HTTPAPI {
 
     private func problem(_ block: LockConflict, _ context: ResponseContext) -> Problem {
         let name = block.lock.name
-        let position = "position \(block.position) in the queue"
+        let position = "a waiting request would be at position \(block.position) in the queue"
         var problem: Problem
         switch block.lock.kind {
         case .lock:

@@ -72,8 +72,8 @@ extension HTTPAPI {
     /// Returns the error message for a client that has seen a revision that this cluster never reached, as
     /// after a restore from a backup.
     public static func otherHistory(than known: Revision, _ current: Revision) -> String {
-        "revision \(known) is from another history: this cluster has only reached \(current). It was "
-            + "restored or recreated; read the data again"
+        "revision \(known) is in the future or from another history: this cluster has only reached "
+            + "\(current). If it was restored or recreated, read the data again"
     }
 
     /// Returns an error if the client has seen revision `known` but this cluster never reached it, as after a

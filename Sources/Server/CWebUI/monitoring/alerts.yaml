@@ -236,7 +236,7 @@ groups:
           impact: New connections are rejected.
           action: Spread the clients over all nodes, have them reuse connections, or raise --max-connections.
 
-  - name: parley-room
+  - name: parley-capacity
     rules:
       - alert: ParleyWritesRefused
         expr: parley_storage_short == 1 or parley_memory_short == 1
@@ -290,7 +290,7 @@ groups:
           impact: Requests through this node are delayed by the stalls. If it is the leader, it causes repeated elections.
           action: Transfer leadership to another node (parley transfer), then investigate the machine.
 
-  - name: parley-care
+  - name: parley-maintenance
     rules:
       - alert: ParleyNoBackup
         expr: parley_backup_failed == 1 or parley_backup_age_seconds > 3 * parley_backup_interval_seconds

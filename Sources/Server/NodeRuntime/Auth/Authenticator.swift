@@ -79,7 +79,9 @@ final class Authenticator: EnvironmentAccess {
             inFlight.record(Principal(user: name), on: handle)
             return authorize(Principal(user: name), required, pending, on: handle, isFresh: isFresh)
         case .malformed:
-            let reason = "the Authorization header must be a Bearer token or Basic credentials"
+            let reason =
+                "the Authorization header must hold a Bearer token of the form parley-ID-SECRET, or Basic "
+                + "credentials"
             return deny(pending, Self.unauthenticated(reason), on: handle)
         case .token(RecoveryToken.id, let secret):
             guard machineToken?.matches(secret) == true else {
@@ -127,7 +129,13 @@ final class Authenticator: EnvironmentAccess {
         let known = ResolvedPrincipal(
             principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
         if let rejection = known.authorizer.rejection(of: required) {
-            return deny(pending, HTTPAPI.problem(rejection), on: handle, isFresh: isFresh)
+            var problem = HTTPAPI.problem(rejection)
+            if principal.token != nil, case .denied = rejection,
+                permissions.authorizer(Principal(user: principal.user)).rejection(of: required) == nil
+            {
+                problem.detail += " with this token, which has fewer permissions than its user"
+            }
+            return deny(pending, problem, on: handle, isFresh: isFresh)
         }
         permissions.setCaller(known, required, on: handle)
         if principal.token != nil, let field = pending.request.field("authorization") {

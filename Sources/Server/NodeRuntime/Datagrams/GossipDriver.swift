@@ -114,7 +114,8 @@ extension MemberList {
             return "the node responded neither to a direct probe nor to probes through \(names(helpers)); "
                 + "\(nacks) of those nodes confirmed the timeout"
         case .gossip(let from, let source):
-            return "reported by \(name(of: from)), originally by \(name(of: source))"
+            return "reported by \(name(of: from))"
+                + (source == from ? "" : ", originally by \(name(of: source))")
         case .refuted(let from):
             return "the node refuted the suspicion that it had failed, as reported by \(name(of: from))"
         case .selfReported: return "reported by the node itself"

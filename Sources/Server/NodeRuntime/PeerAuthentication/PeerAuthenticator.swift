@@ -145,7 +145,7 @@ final class PeerAuthenticator: LoopComponent {
             of: peer,
             "rejected messages with status 403: \(causes)the two nodes can't exchange the peer secret, "
                 + "because one does not list the other as a member or is not reachable at its member URL; "
-                + "if the rejected node is a member, copy the file peer-secret to it from a working node "
-                + "and restart it")
+                + "if the rejected node is left over from before a restore, stop it; if it is a member, copy "
+                + "the file peer-secret to it from a working node and restart it")
     }
 }

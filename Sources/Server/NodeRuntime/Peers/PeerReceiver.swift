@@ -176,7 +176,12 @@ final class PeerReceiver: EnvironmentAccess {
                     membership.relocate(peer)
                 }
                 if status != 403, !validator.isHistoryRejected(status, body, by: peer) {
-                    validator.warn(of: peer, "rejected messages with status \(status)")
+                    let advice =
+                        ": a different node or cluster responds at its URL; compare --cluster and "
+                        + "--cluster-name, and run parley doctor"
+                    let isMisdirected = status == 421 && !validator.indicatesRemoval(status, body)
+                    validator.warn(
+                        of: peer, "rejected messages with status \(status)\(isMisdirected ? advice : "")")
                 }
                 // The peer rejected this batch of messages without processing any. Still report it as
                 // possibly delivered, because the transport may have sent an earlier copy that was accepted.

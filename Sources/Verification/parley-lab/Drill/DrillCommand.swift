@@ -188,7 +188,7 @@ struct DrillCommand: ParsableCommand {
         _ node: DrillCluster.Node, _ client: inout ClusterClient<CurlTransport>
     ) throws(CommandFailure) {
         switch client.send(ParleyRequest("GET", "/faults"), to: node.endpoint) {
-        case .failed(let reason, _): throw CheckCommand.noVerdict("\(node.name) does not answer: \(reason)")
+        case .failed(let reason, _): throw CheckCommand.noVerdict("\(node.name) does not respond: \(reason)")
         case .answered(let response):
             let problem = Problem(response)
             guard problem.code != "feature_disabled" else {

@@ -138,7 +138,7 @@ struct DrillConductor: Sendable {
                 if case .answered(let response) = attempt, response.status == 200 {
                     return log.undo("\(name) resumes", at: record.time)
                 }
-                failure = "\(name) does not answer"
+                failure = "\(name) does not respond"
             case .heal:
                 // If the injection's response was lost, the fault may be active under an unknown id, so
                 // delete all faults. The drill verified beforehand that there were no others.
