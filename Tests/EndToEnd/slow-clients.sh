@@ -42,7 +42,8 @@ same "and a list that had to wait is complete" 12 \
 transaction='{"then":[{"put":{"key":"s","value":"1"}},{"get":{"key":"big/1"}},{"get":{"key":"big/2"}},{"get":{"key":"big/3"}}]}'
 stall 60 /txn 'Content-Type: application/json' "$transaction"
 check "unread responses to transactions take memory" within 8 is_filled
-get -m 30 "$(url 1)/txn" --json "$transaction" -o "$WORK/deferred" &
+# The subshell closes its copies of the stalled connections, which would otherwise stay open.
+(release; get -m 30 "$(url 1)/txn" --json "$transaction" -o "$WORK/deferred") &
 deferred=$!
 sleep 1
 release

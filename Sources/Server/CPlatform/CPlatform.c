@@ -215,3 +215,9 @@ int parley_push_file(int file) {
 }
 
 void parley_trim_memory(void) { malloc_trim(0); }
+
+void parley_set_mmap_threshold(int bytes) {
+    mallopt(M_MMAP_THRESHOLD, bytes);
+    // The ratio that the adaptive threshold keeps. The default of 128 KiB would shrink the heap constantly.
+    mallopt(M_TRIM_THRESHOLD, 2 * bytes);
+}

@@ -82,6 +82,10 @@ public enum Memory {
         }
     }
 
+    /// Makes buffers that are larger than any value return to the kernel as soon as they are freed. By
+    /// default glibc moves buffers of up to 32 MiB to the heap, where they stay resident until a ``trim()``.
+    public static func configureAllocator() { parley_set_mmap_threshold(2 << 20) }
+
     /// Returns freed memory to the kernel. It takes milliseconds per 100 MB, and may block other threads'
     /// allocations meanwhile.
     public static func trim() {

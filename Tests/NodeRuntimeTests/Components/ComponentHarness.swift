@@ -53,7 +53,7 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
     func isStreaming(_ handle: RequestHandle) -> Bool { isWaiting(handle) && streaming.contains(handle) }
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo { ConnectionInfo(address: "127.0.0.1") }
 
-    let bufferedOutput = 0
+    var bufferedOutput = 0
     func outputCount(of handle: RequestHandle) -> Int { 0 }
     func reportDrain(of handle: RequestHandle) {}
     func limitUnsent(_ handle: RequestHandle, to bytes: Int32) {}

@@ -71,6 +71,18 @@ import Testing
         #expect(harness.transport.hasDroppedReaders)
     }
 
+    @Test func `the memory of responses is returned to the kernel after their clients have left`() {
+        let responses = 300 << 20
+        probe.usedMemory += responses
+        harness.transport.bufferedOutput = responses
+        check()
+        probe.usedMemory -= responses
+        (probe.freedMemory, harness.transport.bufferedOutput) = (responses, 0)
+        harness.advance(by: .seconds(1))
+        check()
+        #expect(resources.usedMemory == probe.usedMemory)
+    }
+
     @Test func `an idle node notices a shortage within half a second`() {
         check()
         check()

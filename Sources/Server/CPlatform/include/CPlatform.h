@@ -81,4 +81,7 @@ int parley_push_file(int file);
 /// malloc_trim(3): gives what was freed back to the kernel.
 void parley_trim_memory(void);
 
+/// mallopt(3): maps allocations of at least `bytes` separately, and turns off glibc's adaptive threshold.
+void parley_set_mmap_threshold(int bytes);
+
 #endif

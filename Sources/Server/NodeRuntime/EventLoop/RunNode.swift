@@ -36,6 +36,7 @@ public func runNode(
 ) throws -> NodeExit {
     SignalSource.ignoreBrokenPipes()
     SignalSource.ignoreChildren()
+    Memory.configureAllocator()
     let keyring = try withStartError {
         try PeerKeyring(name: configuration.name, keys: configuration.clusterKeys)
     }

@@ -194,12 +194,12 @@ final class ResourceLimitEnforcer: LoopComponent {
         }
         usage.peakStateSinceTrim = max(usage.peakStateSinceTrim, state)
         usage.peakState = max(usage.peakState, state)
-        usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, usage.used - state)
-        // Decide whether enough memory was freed to return it to the kernel. Check the overhead too: if a
-        // state of the same size replaced the old one, the freed memory shows only there.
+        usage.minOverheadSinceTrim = min(usage.minOverheadSinceTrim, overhead)
+        // Decide whether enough memory was freed to return it to the kernel. Check the overhead too: freed
+        // responses, and a state that was replaced by one of the same size, show only there.
         let isFreed =
             usage.peakStateSinceTrim - state > max(8 << 20, usage.peakStateSinceTrim / 8)
-            || usage.used - state - usage.minOverheadSinceTrim > usage.budget.limit / 8
+            || overhead - usage.minOverheadSinceTrim > usage.budget.limit / 8
         // Freed memory must not cause writes to be rejected, so it is returned first.
         let isUrgent =
             usage.memoryPressure == nil && usage.isFull(state: state) && now >= usage.nextUrgentTrim
@@ -208,11 +208,14 @@ final class ResourceLimitEnforcer: LoopComponent {
         buffers.limit = usage.budget.responseLimit(using: usage.used - buffers.byteCount)
     }
 
+    /// The memory in use that neither the store nor unsent responses account for.
+    private var overhead: Int { usage.used - stateBytes - buffers.byteCount }
+
     private func trim(state: Int) {
         let start = Clock.now()
         trimMemory()
         usage.used = measureMemory()
-        (usage.peakStateSinceTrim, usage.minOverheadSinceTrim) = (state, usage.used - state)
+        (usage.peakStateSinceTrim, usage.minOverheadSinceTrim) = (state, overhead)
         usage.nextTrim = now + .seconds(1)
         // Trimming a large heap is slow, so it may take only a tenth of the event loop's time.
         usage.nextUrgentTrim = now + (Clock.now() - start) * 10

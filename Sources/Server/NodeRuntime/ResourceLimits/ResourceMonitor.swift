@@ -33,7 +33,7 @@ struct ResourceMonitor {
     var nextTrim = Instant.zero
     /// The earliest time of a trim that is needed to keep accepting writes.
     var nextUrgentTrim = Instant.zero
-    /// The lowest memory usage outside the state since free heap memory was last returned to the kernel.
+    /// The lowest overhead since free heap memory was last returned to the kernel.
     var minOverheadSinceTrim = 0
     /// The memory in use when the current checkpoint started.
     var usedAtFreeze = 0
