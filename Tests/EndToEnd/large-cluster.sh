@@ -14,7 +14,7 @@ first_term=$(term)
 for ((i = 4; i <= MEMBERS; i++)); do
     "$PARLEY_BIN" serve --name "n$i" --listen "127.0.0.1:$((PORT + i - 1))" --data-dir "$WORK/n$i" \
         --join "$(url 1)" --as learner </dev/null >>"$WORK/n$i.log" 2>&1 &
-    PID[i]=$!
+    PID[$i]=$!
     within 60 is_ready "$i"
 done
 same "all nodes are members" "$MEMBERS" "$(get "$(url 1)/members" | jq '.items | length')"
@@ -24,7 +24,7 @@ same "the doctor reports no lost datagrams for the new members" 0 \
 
 sleep 45
 same "no election in 45 idle seconds" "$first_term" "$(term)"
-get -m 120 --parallel --parallel-max 16 -X PUT "$(url 1)/kv/k/[1-1000]" -d x >/dev/null
+get -m 120 --no-progress-meter --parallel --parallel-max 16 -X PUT "$(url 1)/kv/k/[1-1000]" -d x >/dev/null
 check "1,000 writes reach the last member" within 30 has_caught_up "$MEMBERS"
 same "no election under writes" "$first_term" "$(term)"
 same "no follower saw its leader's connections close" 0 "$(cat "$WORK"/n*.log | grep -c 'connections.*closed' || true)"

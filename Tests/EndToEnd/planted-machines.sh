@@ -15,7 +15,7 @@ declare -A finder=(
     [ignoresAdvertised]='by_script peers'
     [endsMovingBatch]='by_suite TransportTests'
     [batchesIgnoreLine]='by_suite PeerLinkTests'
-    [heedsLateHandOver]='by_suite LateHandOverTests'
+    [heedsLateHandOver]='by_suite StaleTransferTests'
     [renewsForVanished]='by_script vanished'
     [grantsToVanished]='by_script vanished'
     [peersHaveNoPlaces]='by_script crowded'
@@ -41,7 +41,11 @@ trap 'rm -rf "$work"' EXIT
 export PARLEY_BIN=$PWD/.build-planted/release/parley TMPDIR=$work
 
 by_script() { timeout 600 bash "Tests/EndToEnd/$1.sh"; }
-by_suite() { timeout 600 swift test --skip-build --scratch-path .build-planted-tests --filter "\.$1/"; }
+# A filter that matches no test must not pass.
+by_suite() {
+    timeout 600 swift test --skip-build --scratch-path .build-planted-tests --filter "\.$1/" 2>&1 | tee "$work/suite" &&
+        grep -aq 'Test run with [1-9]' "$work/suite"
+}
 passes() { PARLEY_PLANT=$1 $2 </dev/null >"$work/said" 2>&1; } # passes BUG FINDER
 complaint() { grep -a -m1 'FAILED\|✘\|ended with' "$work/said" | cut -c1-200; }
 

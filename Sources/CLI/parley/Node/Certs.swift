@@ -26,7 +26,7 @@ struct Certs: ParsableCommand {
                 https://n1.example:7071/kv/greeting
             """)
 
-    @Argument(help: ArgumentHelp("The output directory; created if it is missing.", valueName: "directory"))
+    @Argument(help: ArgumentHelp("The output directory; created if it is missing.", valueName: "folder"))
     var folder: String
 
     @Option(
