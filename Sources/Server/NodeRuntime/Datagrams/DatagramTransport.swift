@@ -91,8 +91,10 @@ final class DatagramTransport {
     /// with a Raft heartbeat, which wakes all nodes anyway.
     var latestDeadline: Instant {
         guard !hasNoPeers, !membership.awaitsAcknowledgement else { return deadline }
-        let slack = Instant.TimeAmount.milliseconds(25)
-        let periodic = min(membership.deadline, probes.deadline, events.deadline) + slack
+        // Clock probes and idle gossip rounds can wait for the next heartbeat. Failure detection can't.
+        let periodic = min(
+            membership.deadline + .milliseconds(25),
+            min(probes.deadline, events.deadline) + .milliseconds(110))
         return min(
             periodic, links.deadline, delayed.deadline, events.events.isEmpty ? .never : events.deadline)
     }
