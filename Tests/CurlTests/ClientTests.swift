@@ -145,8 +145,9 @@ import Testing
             _ = readUntil("\r\n\r\n", first)
             first.finishSending()
             _ = readUntil("never", first)
-            guard isRepeated, let second = nextConnection(listener) else { return }
-            _ = readUntil("\r\n\r\n", second)
+            guard let second = nextConnection(listener) else { return }
+            let received = readUntil("\r\n\r\n", second)
+            guard isRepeated else { return #expect(received == "|end") }
             sendText("HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nagain", second)
         }
         var client = HTTPClient()
@@ -159,6 +160,28 @@ import Testing
             #expect(error?.reason == "the connection closed without a response")
             #expect(error?.reached == true)
         }
+        peer.join()
+    }
+
+    @Test func `a write whose server dies is reported as unanswered, not as unreachable`() throws {
+        let listener = try TCPListener(on: "127.0.0.1:0")
+        let url = "http://\(listener.address)"
+        let peer = try startThread(named: "script", owning: listener) { listener in
+            guard let socket = nextConnection(listener) else { return }
+            // Close the listener first, so that libcurl's attempt to reconnect is refused.
+            _ = consume listener
+            _ = readUntil("\r\n\r\n", socket)
+            sendText("HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", socket)
+            _ = readUntil("\r\n\r\n", socket)
+        }
+        var client = HTTPClient()
+        #expect(try client.perform(CurlRequest("GET", "\(url)/first")).status == 200)
+        let error = #expect(throws: CurlError.self) {
+            _ = try client.perform(CurlRequest("DELETE", "\(url)/second"))
+        }
+        #expect(error?.reason == "the connection closed without a response")
+        #expect(error?.kind == .failed)
+        #expect(error?.reached == true)
         peer.join()
     }
 }

@@ -135,6 +135,11 @@ public struct HTTPClient: ~Copyable {
             code = send(request)
         }
         easy.set(CURLOPT_HTTPHEADER, UnsafeRawPointer?.none)
+        // libcurl reconnects before it asks whether to resend. If that fails, the cause is still the lost
+        // response, and "cannot connect" would suggest that the write was not applied.
+        if code == CURLE_COULDNT_CONNECT, easy.hasSent, !state.pointee.mayResend {
+            (code, state.pointee.blockedResend) = (CURLE_ABORTED_BY_CALLBACK, true)
+        }
         let sink = state.pointee.sink
         guard code == CURLE_OK else {
             throw CurlError(
