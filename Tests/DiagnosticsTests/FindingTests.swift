@@ -189,6 +189,24 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
         #expect(details.dropFirst().allSatisfy { $0.hasSuffix("peer secret of n1.") })
     }
 
+    @Test func `a node that requires a cluster key names the peers without one`() {
+        var stats = members { ($0.leader, $0.requiresClusterKey) = (nil, true) }
+        // Earlier releases do not report whether they have a key.
+        #expect(stats.findings(by: reporter).isEmpty)
+        for index in stats.peers.indices { stats.peers[index].hasClusterKey = false }
+        let findings = stats.findings(by: reporter)
+        #expect(findings.map(\.severity) == [.critical])
+        #expect(findings.allSatisfy { $0.detail.contains("n2 and n3, which have none") })
+        stats.requiresClusterKey = false
+        #expect(stats.findings(by: reporter).isEmpty)
+    }
+
+    @Test func `no lag is stated for a peer that has acknowledged nothing`() {
+        let findings = ReplicaStats.unacknowledged(peer: "n2").findings(by: reporter)
+        #expect(findings.map(\.code) == ["node_behind"])
+        #expect(findings.flatMap(\.evidence).map(\.value) == [.null, .null])
+    }
+
     @Test func `a node that is left over from before a restore is not advised to start its peers`() {
         let stats = members { for index in $0.peers.indices { gone(&$0.peers[index], .wrongNode) } }
         let findings = stats.findings(by: reporter)

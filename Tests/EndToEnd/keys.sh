@@ -24,6 +24,11 @@ done
 same "no node was refused" 0 "$(grep -h "rejected messages with status 403" "$WORK"/n?.log | wc -l)"
 end_all
 
+start 1; start 2; start 3 --cluster-key-file "$WORK/key"
+reports() { curl -s -m 5 "$(url 3)/doctor" | jq -e --arg text "$1" 'any(.findings[]; .detail | contains($text))' >/dev/null; }
+check "the only node with a key names it as the cause" within 15 reports "n3 has a cluster key and rejects the requests of n1 and n2"
+end_all
+
 rm -rf "$WORK"/n? "$WORK"/n?.log
 NODES=1
 "$PARLEY_BIN" certs "$WORK/certs" --node n1=127.0.0.1 --client alice --client bob >/dev/null

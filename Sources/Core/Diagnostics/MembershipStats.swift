@@ -1,3 +1,4 @@
+import JSON
 package import Primitives
 
 /// The reachability of the members, as seen by the reporting node.
@@ -44,6 +45,8 @@ package struct MembershipStats: DiagnosticCheck {
         package var lostDatagrams: Instant.TimeAmount?
         /// The member's version, if known.
         package var version: String?
+        /// Whether the member has a cluster key, if it reported that.
+        package var hasClusterKey: Bool?
 
         /// Creates a healthy voter.
         package init(name: String, url: String) {
@@ -74,6 +77,8 @@ package struct MembershipStats: DiagnosticCheck {
     package var leader: String?, leaderless = Instant.TimeAmount.zero
     /// This node's version.
     package var version = ""
+    /// Whether this node rejects peers that have no cluster key.
+    package var requiresClusterKey = false
 
     /// Creates the stats of a single-node cluster.
     package init() {}
@@ -82,7 +87,8 @@ package struct MembershipStats: DiagnosticCheck {
     private var availableVoters: Int { peers.count { $0.hasVote && !$0.isDown } + (hasVote ? 1 : 0) }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
-        quorumFindings(reporter) + peers.compactMap { nodeDownFinding($0, reporter) }
+        quorumFindings(reporter) + clusterKeyFindings(reporter)
+            + peers.compactMap { nodeDownFinding($0, reporter) }
             + peers.compactMap { datagramLossFinding($0, reporter) }
             + versionFindings(reporter)
     }
@@ -106,6 +112,9 @@ package struct MembershipStats: DiagnosticCheck {
             case .wrongNode: "\(peer.name) could not be queried: a different node responds at \(peer.url)"
             case .foreignHistory:
                 "\(peer.name) could not be queried: its data comes from a different bootstrap or restore"
+            case .rejected(status: 403):
+                "\(peer.name) could not be queried: it returned status 403; compare the nodes' "
+                    + "--cluster-key-file and TLS settings"
             case .rejected(let status): "\(peer.name) could not be queried: it returned status \(status)"
             case .unreachable, .none: "\(peer.name) did not respond, so its own findings are missing"
             }
@@ -166,6 +175,23 @@ package struct MembershipStats: DiagnosticCheck {
                 [Evidence("leaderless_ms", leaderless), Evidence("there", availableVoters)],
                 effect: "Writes fail, and reads work only with consistency=stale.",
                 next: "parley transitions --algorithm raft --endpoints \(reporter.url)")
+        ]
+    }
+
+    /// Reports the peers that this node rejects for lack of a cluster key. They accept this node's requests,
+    /// so the health query alone shows nothing wrong.
+    private func clusterKeyFindings(_ reporter: ReportingNode) -> [Finding] {
+        let keyless = peers.filter { $0.hasClusterKey == false }.map(\.name)
+        guard requiresClusterKey, !keyless.isEmpty else { return [] }
+        return [
+            Finding(
+                .wrongNode, leader == nil ? .critical : .warning,
+                "\(reporter.node) has a cluster key and rejects the requests of \(formatList(keyless)), "
+                    + "which \(plural(keyless.count, "has", "have")) none. Start all nodes with the same "
+                    + "--cluster-key-file, or all without it.",
+                on: [reporter.node] + keyless,
+                effect: "Replication and elections between these nodes fail.",
+                next: "ps -C parley -o args  # on each node; also check PARLEY_CLUSTER_KEY_FILE")
         ]
     }
 
@@ -284,6 +310,8 @@ package enum ReplicaStats: DiagnosticCheck {
     case withoutVote(String)
     /// A peer's log is behind the leader's by `entries` entries, and by the given time if known.
     case behind(peer: String, entries: Int, Instant.TimeAmount?)
+    /// A peer has acknowledged nothing to the current leader, which therefore does not know the peer's log.
+    case unacknowledged(peer: String)
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
         switch self {
@@ -296,6 +324,15 @@ package enum ReplicaStats: DiagnosticCheck {
                         The node does not count towards a quorum, so the cluster tolerates one failure fewer.
                         """,
                     next: "curl '\(reporter.url)/readyz?verbose'")
+            ]
+        case .unacknowledged(let peer):
+            return [
+                Finding(
+                    .nodeBehind, .warning,
+                    "\(peer) has acknowledged no log entries to the current leader, so its lag is unknown.",
+                    on: [peer], [Evidence("entries", JSONValue.null), Evidence("lag_ms", JSONValue.null)],
+                    effect: "Stale reads on the node may return old data.",
+                    next: "journalctl -u parley -n 20  # on \(reporter.node) and \(peer)")
             ]
         case .behind(let peer, let entries, let span):
             return [

@@ -10,6 +10,8 @@ package struct Report: Sendable, Equatable {
     package var unknown: [String]
     /// The bytes of memory that the node uses, by category.
     package var memory: [JSONValue.Member] = []
+    /// Whether the node has a cluster key. Only reports to peers state it, and earlier releases omit it.
+    package var hasClusterKey: Bool?
 
     /// Sorts and deduplicates the findings.
     package init(of node: String, _ findings: [Finding], unknown: [String] = []) {
@@ -28,6 +30,7 @@ package struct Report: Sendable, Equatable {
         json.beginArray()
         for text in unknown { json.string(text) }
         json.endArray()
+        if let hasClusterKey { json.field("has_cluster_key", hasClusterKey) }
         guard !memory.isEmpty else { return }
         json.name("memory_bytes")
         json.value(.object(memory))
@@ -43,5 +46,6 @@ package struct Report: Sendable, Equatable {
         self.findings = findings.compactMap { Finding($0) }
         unknown = json["unknown"]?.elements?.compactMap(\.string) ?? []
         memory = json["memory_bytes"]?.members ?? []
+        hasClusterKey = json["has_cluster_key"]?.bool
     }
 }

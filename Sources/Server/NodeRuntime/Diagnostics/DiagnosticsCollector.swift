@@ -113,7 +113,11 @@ final class DiagnosticsCollector: LoopComponent {
         else { return [] }
         let copies = lagTracker.refresh()
         return raft.peers.filter { copies.lagging.contains($0.id) }.map { peer in
-            ReplicaStats.behind(
+            // A new leader starts with a match index of zero, whatever the peer's log contains.
+            if peer.match == .zero, peer.state != .snapshot {
+                return ReplicaStats.unacknowledged(peer: name(of: peer.id))
+            }
+            return ReplicaStats.behind(
                 peer: name(of: peer.id), entries: Int(raft.lastIndex.rawValue &- peer.match.rawValue),
                 copies.age(of: peer, commit: raft.commit, now: now))
         }
@@ -158,6 +162,7 @@ final class DiagnosticsCollector: LoopComponent {
             let (response, report) = responses[known.id] ?? (.none, nil)
             let lacksVote = report?.findings.contains { $0.code == Finding.Code.noVote.rawValue } ?? false
             peer.queryResult = response
+            peer.hasClusterKey = report?.hasClusterKey
             peer.hasVote = voters.contains(known.id) && !lacksVote
             let index = core.node.linkIndex(known.id)
             let member = view.members.first { $0.id == known.id }

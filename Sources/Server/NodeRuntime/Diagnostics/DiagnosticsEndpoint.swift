@@ -111,7 +111,9 @@ final class DiagnosticsEndpoint: LoopComponent {
         }
         var json = JSONWriter()
         json.beginObject()
-        Report(of: configuration.name, collector.diagnose().local).write(to: &json)
+        var report = Report(of: configuration.name, collector.diagnose().local)
+        report.hasClusterKey = !configuration.clusterKeys.isEmpty
+        report.write(to: &json)
         json.endObject()
         let response = Response(status: 200, contentType: "application/json", body: json.take())
         transport.respond(to: handle, response)
@@ -156,7 +158,8 @@ final class DiagnosticsEndpoint: LoopComponent {
         guard let consultation = query else { return }
         query = nil
         let diagnosis = collector.diagnose()
-        let members = collector.memberStats(consultation.responses, hasVote: core.missingVote == nil)
+        var members = collector.memberStats(consultation.responses, hasVote: core.missingVote == nil)
+        members.requiresClusterKey = gate.requiresClusterKey
         let peerReports = consultation.responses.values.compactMap(\.report)
         // A node that is out of service has no leader for that reason alone.
         let hiddenCode = core.node.outOfService == nil ? nil : Finding.Code.noLeader.rawValue

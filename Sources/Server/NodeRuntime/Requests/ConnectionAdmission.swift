@@ -52,6 +52,12 @@ final class ConnectionAdmission: Sendable {
     /// Sets whether peers must prove that they have the cluster key. Old releases (format level 1) cannot.
     func requireKey(_ isRequired: Bool) { requiresKeyProof.store(isRequired, ordering: .relaxed) }
 
+    /// Whether the cluster key is the only way for a peer to be admitted.
+    var requiresClusterKey: Bool {
+        hasKeys && !identifiesPeers && !allowsInsecure
+            && (usesTLS || requiresKeyProof.load(ordering: .relaxed))
+    }
+
     /// Sets whether user authentication is enabled.
     func setAuthentication(enabled isEnabled: Bool) { isAuthEnabled.store(isEnabled, ordering: .relaxed) }
 
