@@ -218,7 +218,7 @@ let package = Package(
                 "Links", "Diagnostics", "PeerTransport",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",
-                "Wire",
+                "Wire", "TLS",
             ]),
         tests("Linearizability", ["JSON", "Primitives"]),
         tests(

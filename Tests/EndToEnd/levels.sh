@@ -30,6 +30,10 @@ same "the level outlasts a restart" 3 "$(level 2)"
 same "and so do the data" 1 "$(get "$(url 3)/kv/a")"
 
 end TERM 1
+start 1 --max-level 1
+check "--max-level below the data's level causes a warning" within 10 grep -q "max-level 1 cannot lower" "$WORK/n1.log"
+
+end KILL 1
 sed -i 's/^level 3$/level 9/' "$WORK/n1/identity"
 start 1
 wait "${PID[1]}" && STATUS=0 || STATUS=$?

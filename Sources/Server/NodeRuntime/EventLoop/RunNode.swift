@@ -98,6 +98,8 @@ private func start(
     // Release the memory used during recovery.
     Memory.trim()
     for note in restored.notes { report(.warning(note)) }
+    let (level, url) = (restored.directory.level, memberList.localMember.url)
+    for warning in configuration.warnings(dataLevel: level, memberURL: url) { report(.warning(warning)) }
     let resources = StartupResources(
         signals: signals, server: server, socket: socket, poller: poller, inbound: inbound)
     do {
