@@ -284,6 +284,26 @@ import Testing
         #expect(nodes[1].report == nil && nodes[1].failure != nil)
     }
 
+    @Test(arguments: [
+        (#"{"id":"b","history":"1"}"#, true), (#"{"id":"a","history":"2"}"#, true), (#"{"id":"a"}"#, false),
+    ])
+    func `status recognizes a node of another cluster at a member's URL`(report: String, isForeign: Bool)
+        throws
+    {
+        let own = #"{"id":"a","history":"1"}"#
+        let first = try FakeEndpoint(.response(200, fields: ["Parley-Node: n1"], body: report))
+        let second = try FakeEndpoint(.response(200, fields: ["Parley-Node: n2"], body: own))
+        let members = #"{"items":[{"name":"n1","url":"\#(first.url)"},{"name":"n2","url":"\#(second.url)"}]}"#
+        let third = try FakeEndpoint(
+            .response(200, body: members), .response(200, fields: ["Parley-Node: n3"], body: own))
+        defer { for node in [first, second, third] { node.stop() } }
+        var client = try client(third.url)
+        let nodes = try client.status()
+        #expect(nodes.map(\.name) == ["n1", "n2", "n3"])
+        #expect(nodes.map(\.isForeign) == [isForeign, false, false])
+        #expect((nodes[0].report == nil) == isForeign)
+    }
+
     @Test func `status reports rejected credentials as such, not as an unavailable cluster`() throws {
         let body = #"{"code":"unauthenticated","status":401,"detail":"the token was revoked"}"#
         let node = try FakeEndpoint(.response(401, body: body), .response(401, body: body))

@@ -19,10 +19,23 @@ public struct NodeStatus: Sendable {
     public var name: String
     /// The endpoint that was queried.
     public var endpoint: Endpoint
-    /// The node's report; nil if the request failed.
+    /// The node's report; nil if the request failed, or if the node is foreign and still in service.
     public var report: NodeReport?
     /// The reason why the request failed.
     public var failure: String?
+    /// Whether the node at the endpoint belongs to another cluster, bootstrap or restore than most others.
+    public var isForeign = false
+}
+
+/// The values by which the nodes of one cluster recognize each other.
+private struct ClusterIdentity {
+    var name, id, history: String?
+
+    /// A missing value matches any other, because earlier releases and empty nodes report no history.
+    func matches(_ other: ClusterIdentity) -> Bool {
+        (id == nil || other.id == nil || id == other.id)
+            && (history == nil || other.history == nil || history == other.history)
+    }
 }
 
 /// A node's view of itself and of the cluster.
@@ -118,7 +131,23 @@ extension ClusterClient {
         }
         let unlisted = endpoints.filter { endpoint in !nodes.contains { $0.endpoint == endpoint } }
         nodes += unlisted.map { NodeStatus(name: "", endpoint: $0) }
-        for index in nodes.indices { report(into: &nodes[index]) }
+        let listed = nodes
+        let identities = nodes.indices.map { report(into: &nodes[$0]) }
+        let own = prevailing(identities.compactMap { $0 })
+        for index in nodes.indices {
+            guard let own, let identity = identities[index], !identity.matches(own) else { continue }
+            // A node that is out of service serves no data, and its own report explains the repair.
+            guard nodes[index].report?.outOfServiceReason == nil else {
+                nodes[index].isForeign = true
+                continue
+            }
+            let origin = identity.id == own.id ? "bootstrap or restore" : "cluster"
+            let node = "node \(nodes[index].name), cluster name \(identity.name ?? "unknown")"
+            nodes[index] = listed[index]
+            nodes[index].isForeign = true
+            nodes[index].failure =
+                "a node of another \(origin) responds at \(nodes[index].endpoint.url) (\(node))"
+        }
         nodes = merged(nodes)
         guard nodes.contains(where: { $0.report != nil }) else {
             if let denial { throw denial }
@@ -128,24 +157,36 @@ extension ClusterClient {
         return nodes
     }
 
-    private mutating func report(into node: inout NodeStatus) {
+    /// Returns the identity that most nodes report, or the first of several such. The node that returned the
+    /// member list is no authority, because it may be the foreign one.
+    private func prevailing(_ identities: [ClusterIdentity]) -> ClusterIdentity? {
+        func count(_ identity: ClusterIdentity) -> Int {
+            identities.count { $0.id == identity.id && $0.history == identity.history }
+        }
+        return identities.max { count($0) < count($1) }
+    }
+
+    /// Queries a node, and returns the identity of its cluster if it responds.
+    private mutating func report(into node: inout NodeStatus) -> ClusterIdentity? {
         let start = ContinuousClock.now
         let request = ParleyRequest("GET", "/cluster", query: [("consistency", "stale")])
         let attempt = sendWithRetries(request, to: node.endpoint)
         let elapsed = (ContinuousClock.now - start).span
         switch attempt {
-        case .failed(let reason, _): node.failure = reason
+        case .failed(let reason, _):
+            node.failure = reason
+            return nil
         case .answered(let response):
             let json: JSONValue
             do throws(ClientError) {
                 json = try response.json()
             } catch {
                 node.failure = "\(error)"
-                return
+                return nil
             }
             guard response.status == 200 else {
                 node.failure = Problem(response).description
-                return
+                return nil
             }
             if let name = response.header("parley-node") { node.name = name }
             node.report = NodeReport(
@@ -153,6 +194,8 @@ extension ClusterClient {
                 commitIndex: json.number("commit_index"), health: json.text("health"),
                 quorumFailure: json.text("quorum_failure"), outOfServiceReason: json.text("out_of_service"),
                 elapsed: elapsed)
+            return ClusterIdentity(
+                name: json.text("name"), id: json.text("id"), history: json.text("history"))
         }
     }
 

@@ -11,7 +11,7 @@ struct StatusCommand: ParsableCommand {
         abstract: "Show the state that each node reports.",
         discussion: """
             Queries each endpoint and each member that the endpoints know. Exits with 5 if no node \
-            responds, and with 1 if only some do.
+            responds, and with 1 if only some do or if one belongs to another cluster.
             """)
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
@@ -20,13 +20,14 @@ struct StatusCommand: ParsableCommand {
         var client = try connection.client()
         let nodes = try withClientErrors { () throws(ClientError) in try client.status() }
         if connection.json { printResponse(json(nodes)) } else { show(nodes) }
-        let unreachable = nodes.filter { $0.report == nil }
-        guard unreachable.isEmpty else {
-            let names = unreachable.map {
-                "\($0.name.isEmpty ? $0.endpoint.url : $0.name) (\($0.failure ?? ""))"
-            }
-            throw CommandFailure(.failure, "no response from \(names.joined(separator: ", "))")
+        var failures = nodes.filter(\.isForeign).map {
+            $0.failure ?? "a node of another bootstrap or restore responds at \($0.endpoint.url)"
         }
+        let unreachable = nodes.filter { $0.report == nil && !$0.isForeign }.map {
+            "\($0.name.isEmpty ? $0.endpoint.url : $0.name) (\($0.failure ?? ""))"
+        }
+        if !unreachable.isEmpty { failures.append("no response from \(unreachable.joined(separator: ", "))") }
+        guard failures.isEmpty else { throw CommandFailure(.failure, failures.joined(separator: "; ")) }
     }
 
     private func show(_ nodes: [NodeStatus]) {
@@ -35,7 +36,8 @@ struct StatusCommand: ParsableCommand {
         ]
         for node in nodes {
             guard let report = node.report else {
-                rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, "no response"])
+                let state = node.isForeign ? "wrong node" : "no response"
+                rows.append([node.name.isEmpty ? "?" : node.name, node.endpoint.url, state])
                 continue
             }
             func number(_ value: UInt64?) -> String { value.map { "\($0)" } ?? "-" }
