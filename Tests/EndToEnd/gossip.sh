@@ -10,6 +10,7 @@ about() { get "$(url "$1")/$2" | jq -r --arg n "n$3" ".members[] | select(.name 
 is() { [ "$(about "$1" "$2" "$3" "$4")" = "$5" ]; }
 all_alive() { local i j; for i in $NODES; do for j in $NODES; do [ "$i" = "$j" ] || { is "$i" gossip "$j" state alive && is "$i" detector "$j" reach direct; } || return 1; done; done; }
 check "everybody sees everybody" within 20 all_alive
+same "a first start is not logged as a restart" 0 "$(cat "$WORK"/n?.log | grep -cE 'alive -> alive|started a new process' || true)"
 check "the datagrams are taken" [ "$(get "$(url 1)/gossip" | jq .datagrams.received)" -gt 0 ]
 
 # What time it is at the others.

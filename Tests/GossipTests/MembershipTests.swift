@@ -68,6 +68,7 @@ import Testing
         #expect(network.view(of: 2, at: 0)?.incarnation.process == 2)
         let last = network.transitions.last { $0.what.member == NodeID(3) && $0.observer == NodeID(1) }
         if case .restarted = last?.what.cause {} else { Issue.record("\(String(describing: last))") }
+        #expect(network.transitions.first?.what.isFirstContact == true && last?.what.isFirstContact == false)
     }
 
     @Test func `a node that leaves gracefully is marked as left, not as dead`() {

@@ -89,4 +89,6 @@ public struct MemberTransition: Equatable, Sendable {
     package var cause: TransitionCause
     /// The time of the change, on the local monotonic clock.
     public var at: Instant
+    /// Whether this node knew no earlier process of the member, so that a new process implies no restart.
+    package var isFirstContact = false
 }

@@ -61,7 +61,8 @@ extension Membership {
                 MemberTransition(
                     member: update.member, from: before.state, to: update.state,
                     incarnation: update.incarnation,
-                    cause: cause, at: now)))
+                    cause: cause, at: now,
+                    isFirstContact: isNewProcess && before.incarnation.process == 0)))
     }
 
     /// Handles a report, from this node or a peer, that a member is unreachable.

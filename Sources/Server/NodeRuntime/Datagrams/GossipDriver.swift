@@ -64,13 +64,15 @@ final class GossipDriver: LoopComponent {
         for transition in datagrams.takeTransitions() {
             let name = memberList.name(of: transition.member)
             if transition.to == .alive { peerSender.greet(transition.member) }
-            let reason = memberList.words(for: transition.cause)
+            let reason = memberList.words(for: transition)
             let process = String(transition.incarnation.process, radix: 16)
             transitions.record(
                 TransitionLog.Step(
                     .membership, of: name, from: transition.from, to: transition.to, transition.cause.kind,
                     reason: reason
                 ).with("incarnation", .text("\(process).\(transition.incarnation.refutation)")))
+            // Members start out as alive, so the first contact with one is usually no change.
+            if transition.isFirstContact, transition.from == transition.to { continue }
             report(.member("\(name): \(transition.from) -> \(transition.to), \(reason)"))
         }
     }
@@ -107,8 +109,8 @@ extension MemberList {
 
     private func names(_ nodes: [NodeID]) -> String { nodes.map(name(of:)).joined(separator: ", ") }
 
-    fileprivate func words(for cause: TransitionCause) -> String {
-        switch cause {
+    fileprivate func words(for transition: MemberTransition) -> String {
+        switch transition.cause {
         case .probeFailed(_, let helpers, let nacks):
             if helpers.isEmpty { return "the node did not respond to a probe" }
             return "the node responded neither to a direct probe nor to probes through \(names(helpers)); "
@@ -124,6 +126,8 @@ extension MemberList {
                 """
                 the node did not refute the suspicion of failure in time; it is unreachable from \(names(by))
                 """
+        case .restarted(let from) where transition.isFirstContact:
+            return "the node was seen for the first time, as reported by \(name(of: from))"
         case .restarted(let from):
             return "the node started a new process, as reported by \(name(of: from))"
         case .selfRefuted(let state, let source):
