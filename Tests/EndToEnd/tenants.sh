@@ -30,7 +30,11 @@ user deployer --allow acquire=locks:deploy --allow acquire=workers:w1 >"$WORK/de
 deployer=$(cat "$WORK/deployer")
 same "parley lock needs only the lock" deployed \
     "$("$PARLEY_BIN" lock deploy --endpoints "$a" --token-file "$WORK/deployer" -- echo deployed 2>&1)"
-same "and releases it" null "$(as "$root" /locks/deploy | jq .holder)"
+admin token make --user deployer --prefix locks:other/ >"$WORK/narrow"
+same "a token for other locks is rejected with the lock's name" \
+    "parley: permission_denied: this user or token has no permission to acquire locks:deploy" \
+    "$("$PARLEY_BIN" lock deploy --endpoints "$a" --token-file "$WORK/narrow" -- echo deployed 2>&1 || true)"
+same "the lock is released" null "$(as "$root" /locks/deploy | jq .holder)"
 lease=$(as "$deployer" '/workers/w1?ttl=60s' -X PUT | jq -r .lease)
 same "a worker finds itself and its lease" "w1 200" \
     "$(as "$deployer" /workers | jq -r '[.items[].worker] | join(",")') $(status_as "$deployer" "/leases/$lease")"

@@ -6,6 +6,7 @@
 import ArgumentParser
 import CLISupport
 import Glibc
+import JSON
 import ParleyClient
 import Platform
 import Primitives
@@ -115,9 +116,7 @@ struct LockedCommandRunner: ~Copyable {
 
     private mutating func run() throws -> Int32 {
         let requestedAt = Clock.now()
-        let leaseOptions = LeaseOptions(timeToLive: leaseTimeToLive, name: "\(variable) \(name)")
-        let lease = try withClientErrors { () throws(ClientError) in try keepAlive.client.grant(leaseOptions)
-        }.id
+        let lease = try grantLease()
         keepAlive.begin(since: requestedAt)
         let token: UInt64
         do {
@@ -147,6 +146,28 @@ struct LockedCommandRunner: ~Copyable {
         }
         release(lease)
         return code
+    }
+
+    /// Creates the lock's lease and returns its ID.
+    private mutating func grantLease() throws(CommandFailure) -> String {
+        let leaseOptions = LeaseOptions(timeToLive: leaseTimeToLive, name: "\(variable) \(name)")
+        do throws(ClientError) {
+            return try keepAlive.client.grant(leaseOptions).id
+        } catch {
+            guard case .refused(var problem) = error, problem.code == "permission_denied" else {
+                throw CommandFailure(error)
+            }
+            // The permission for a lock includes its lease, so the missing permission is usually the lock's.
+            let resource = "\(kind.path.dropFirst()):\(name)"
+            let check = ParleyRequest(
+                "GET", "/auth/check", query: [("action", "acquire"), ("resource", resource)])
+            let isAllowed = (try? keepAlive.client.sendChecked(check).json())?["allowed"]?.bool
+            problem.detail =
+                isAllowed == false
+                ? "this user or token has no permission to acquire \(resource)"
+                : "cannot create the lease for \(resource): \(problem.detail)"
+            throw CommandFailure(.refused(problem))
+        }
     }
 
     private enum Acquisition {
