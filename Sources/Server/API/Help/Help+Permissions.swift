@@ -31,6 +31,9 @@ extension Help {
         "gossip": "read=cluster",
         "clocks": "read,write=cluster write=kv:a",
         "faults": "admin=cluster write,read=kv:parley-drill/*",
+        "backups": "read,admin=cluster",
+        "membership": "read=cluster",
+        "metrics": "read=cluster",
         "trouble": "read=cluster write=kv:probe write=kv:tmp/* read=kv",
     ]
 }

@@ -65,7 +65,9 @@ enum Help {
             + "\nEvery error has a code, which /problems/{code} explains.\n"
     }
 
-    static let topics: [(name: String, text: String)] = [
+    static let topics = generalTopics + operationsTopics
+
+    private static let generalTopics: [(name: String, text: String)] = [
         (
             "consistency",
             """

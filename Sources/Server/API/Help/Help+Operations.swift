@@ -1,0 +1,65 @@
+// The help topics for operators.
+
+extension Help {
+    static let operationsTopics: [(name: String, text: String)] = [
+        (
+            "backups",
+            """
+            curl -o all.parley $P/snapshots/latest    a full backup, from any node; also parley backup FILE
+            curl $P/snapshots                         this node's snapshots; resume a download by its id
+            curl -X POST $P/snapshots                 write a snapshot now
+            parley backup verify all.parley           check the file's checksums, without a cluster
+
+            A backup is one file with the entire state at one revision. Without a quorum, add
+            consistency=stale to back up this node's replica.
+
+            parley serve --backup-to DIR --backup-every 1h --backup-keep 24 ...    or s3://bucket/prefix
+            parley restore all.parley --name n1 --data-dir restored                then start parley serve
+
+            A restore creates a new cluster. Give each member the same file, the same --cluster and an empty
+            data directory; if the members are the same as before, also a new --cluster-name. With the
+            incremental files of scheduled backups, --at restores the state at a later time.
+
+            """
+        ),
+        (
+            "membership",
+            """
+            curl $P/members ; curl $P/members/n2    roles, URLs and health; the leader also reports the lag
+            curl -X POST $P/members/n4/promote      make a learner a voter; demote reverses it (admin)
+            curl -X DELETE $P/members/n4            remove a member, and only then stop it (admin)
+            curl -X PUT "$P/members?dry_run" --json '{"members":[{"name":"n1"},{"name":"n2"}]}'    (admin)
+                                                    preview a new member list; omit dry_run to apply it
+
+            parley serve --name n4 --join http://10.0.0.1:7071 ...    add a node; --replace n1 replaces one
+            parley members add n4 http://10.0.0.4:7071                add a node before it runs
+            parley members move n1 http://10.0.0.9:7071               change a member's URL
+
+            A new node is a learner until it has caught up. The cluster keeps serving during a change, and
+            rejects one if too few of the future voters are reachable. The response's status is committed,
+            superseded or pending. A pending change continues by itself, and wait=2m waits longer for it.
+
+            """
+        ),
+        (
+            "metrics",
+            """
+            curl $P/metrics                           this node's metrics in Prometheus format
+            curl -s $P/metrics | grep parley_raft_    leadership, log indices and commit latency
+            curl $P/alerts.yaml                       Prometheus alert rules, each with its next step
+            curl $P/dashboard.json                    a Grafana dashboard
+            curl "$P/cluster?pretty"                  the cluster's health and fault tolerance
+
+            Scrape every node, in a job named parley: the rules and the dashboard expect that name. Only
+            /cluster needs a permission. Start with these metrics:
+
+            parley_raft_has_leader        0 while this node knows no leader
+            parley_fault_tolerance        how many more voters may fail
+            parley_raft_commit_seconds    commit latency, on the leader
+            parley_wal_fsync_seconds      disk latency
+            parley_memory_bytes           memory in use; compare it with parley_memory_limit_bytes
+
+            """
+        ),
+    ]
+}
