@@ -57,6 +57,7 @@ same "but for probes" 200 "$(status "http://127.0.0.1:$PORT/livez")"
 same "a client is no node" unproven_peer "$(code -X POST "$(url 1)/peer/messages" -d x)"
 show ""
 same "who shows no certificate is refused" certificate_needed "$(code "$(url 1)/kv/a")"
+check "and the error names the option" grep -q -e --client-cert <(curl -s -m 5 --cacert "$certs/ca.crt" "$(url 1)/kv/a")
 same "with large bodies, too" certificate_needed "$(head -c 1000000 /dev/zero | code -X PUT "$(url 1)/kv/a" --data-binary @-)"
 show bob
 same "another user is let in" 1 "$(get "$(url 1)/kv/a")"

@@ -96,7 +96,11 @@ extension ProblemCode {
             example: "curl http://127.0.0.1:7071/kv/a"),
         entry(
             .certificateNeeded, "certificate_needed", 403, "Certificate needed",
-            cause: "The node was started with --tls-client-ca, and the client presented no certificate.",
+            cause:
+                """
+                The node was started with --tls-client-ca, and the client presented no certificate. Pass \
+                --client-cert and --client-key to parley, or --cert and --key to curl.
+                """,
             remedy:
                 """
                 Get a certificate from the CA in --tls-client-ca and present it: curl --cert me.crt --key \
