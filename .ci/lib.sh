@@ -16,7 +16,7 @@ trap 'exit 130' INT TERM
 
 # The same flags as in the README's first command, so that the two share one debug build.
 debug_flags=(-debug-info-format none)
-# Unit tests that .ci/test leaves to .ci/integration: those of the verification tools, and those that consist of long
+# Unit tests that .ci/test leaves to later stages: those of the verification tools, and those that consist of long
 # randomised runs (links, gossip, Raft, and the store's models).
 # shellcheck disable=SC2034 # used by those two
 slow_unit_tests='^(Simulator|Linearizability|Links|Gossip)Tests\.|Tests\.(Random|[A-Za-z]+Model)Tests/'

@@ -8,8 +8,8 @@ cd "$(dirname "$0")/../.."
 parley=${PARLEY_BIN:-.build/release/parley}
 check "all faults, all rare states, and 1 % of the seeds twice" \
     "$parley" simulate --profile std --from 1 --seeds 2000 --twice --marks
-check "membership changes" "$parley" simulate --profile members --from 201 --seeds 200
-check "scarce bandwidth and memory" "$parley" simulate --profile scarce --from 151 --seeds 150
+check "membership changes" "$parley" simulate --profile members --from 151 --seeds 250
+check "scarce bandwidth and memory" "$parley" simulate --profile scarce --from 101 --seeds 200
 check "bootstraps, joins, replacements, lost disks and restores" \
     "$parley" simulate --profile lifecycle --from 401 --seeds 2600 --twice
 check "crashes" "$parley" simulate --profile lite --from 401 --seeds 600

@@ -5,9 +5,9 @@ set -euo pipefail
 . "$(dirname "$0")/checks.sh"
 cd "$(dirname "$0")/../.."
 parley=${PARLEY_BIN:-.build/release/parley}
-check "all faults, and 1 % of the seeds twice" "$parley" simulate --profile std --from 1 --seeds 400 --twice
-check "members that change" "$parley" simulate --profile members --from 1 --seeds 200
-check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 150
+check "all faults, and 1 % of the seeds twice" "$parley" simulate --profile std --from 1 --seeds 300 --twice
+check "members that change" "$parley" simulate --profile members --from 1 --seeds 150
+check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 100
 check "bootstraps, joins, replacements, lost disks and restores" \
     "$parley" simulate --profile lifecycle --from 1 --seeds 400 --twice
 check "crashes" "$parley" simulate --profile lite --from 1 --seeds 400
