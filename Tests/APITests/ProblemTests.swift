@@ -124,7 +124,7 @@ import Testing
 
     @Test(arguments: [
         "consistency", "writes", "waiting", "lists", "messages", "tracing", "backups", "membership",
-        "metrics",
+        "metrics", "namespaces",
     ])
     func `helps`(_ topic: String) throws {
         #expect(try #require(immediate(.get, "/help/\(topic)")).status == 200)

@@ -17,6 +17,13 @@ private func disk(_ change: (inout DiskStats) -> Void) -> DiskStats {
     return disk
 }
 
+private func namespace(_ change: (inout NamespaceStats) -> Void) -> NamespaceStats {
+    var stats = NamespaceStats(name: "orders", requestedReplicas: 3)
+    stats.voters = ["n1", "n2", "n3"]
+    change(&stats)
+    return stats
+}
+
 private func consistency(_ change: (inout ConsistencyStats) -> Void) -> ConsistencyStats {
     var stats = ConsistencyStats()
     change(&stats)
@@ -157,6 +164,18 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
                 destination: "/backups", interval: minute, failure: nil, age: minute, uptime: day,
                 retentionFailure: "AccessDenied"), [.backupRetentionFailed]
         ),
+        (namespace { _ in }, []),
+        (namespace { $0.unreachable = ["n3"] }, [.namespaceDegraded]),
+        (namespace { $0.unreachable = ["n2", "n3"] }, [.namespaceUnavailable]),
+        (namespace { $0.hasNoLeader = true }, [.namespaceUnavailable]),
+        (namespace { $0.voters = ["n1", "n2"] }, [.namespaceDegraded]),
+        (namespace { $0.joining = ["n4"] }, []),
+        (namespace { ($0.joining, $0.changeDuration) = (["n4"], minute) }, [.namespaceDegraded]),
+        (
+            namespace { ($0.voters, $0.joining, $0.changeDuration) = ([], ["n4"], minute) },
+            [.namespaceUnavailable]
+        ),
+        (namespace { $0.localFailure = ("it is damaged", "/data/groups/2-1") }, [.namespaceDegraded]),
         (ForeignCallerStats(url: "http://n4:1"), [.foreignHistory]),
         (members { gone(&$0.peers[0], .wrongNode) }, [.wrongNode]),
         (members { gone(&$0.peers[0], .rejected(status: 403)) }, [.wrongNode]),

@@ -35,6 +35,8 @@ BAD = {
     "NodeDown": {"up": f"0{ALL}"},
     "NoQuorum": {"parley_voters_alive": f"1{ALL}"},
     "NoLeader": {"parley_raft_has_leader": f"0{ALL}"},
+    "NamespaceUnhealthy": {"parley_namespace_replicas_unhealthy": f"1{ALL}"},
+    "NamespaceBackupFailed": {"parley_namespace_backups_failed": f"1{ALL}"},
     "OutOfService": {"parley_out_of_service": f"1{ALL}"},
     "StateDiverged": {"parley_state_diverged": f"1{ALL}"},
     "StateUnverified": {"parley_state_comparison_age_seconds": f"4000{ALL}"},

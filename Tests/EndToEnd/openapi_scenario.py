@@ -5,6 +5,7 @@ usage: openapi_scenario.py PORT    the nodes listen on PORT and the next two por
 
 import re
 import sys
+import time
 
 from openapi_validator import Client
 
@@ -219,6 +220,20 @@ def cluster():
     call("DELETE /members/n4?wait=0s")
 
 
+def namespaces():
+    call("PUT /ns/scenario", {"nodes": ["n1"]})
+    call("PUT /ns/scenario", {"replicas": 3}, [409])
+    call("PUT /ns/other", {"replicas": 2}, [422])
+    call("GET /ns/other", status=[404])
+    # A change is rejected until the namespace has been created.
+    for _ in range(100):
+        if call("GET /ns/scenario")["state"] == "ready":
+            break
+        time.sleep(0.1)
+    call("PATCH /ns/scenario", {"replicas": 1})
+    call("DELETE /ns/scenario?confirm=scenario")
+
+
 def users():
     call.headers = {"Authorization": "Bearer " + call("POST /auth/bootstrap", {})["token"]}
     call("POST /auth/bootstrap", {}, [409])
@@ -256,7 +271,8 @@ def users():
 
 def main():
     try:
-        for step in (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, users):
+        steps = (examples, keys, locks, queues, tasks, jobs, groups_and_barriers, messages, cluster, namespaces)
+        for step in (*steps, users):
             step()
     finally:
         for failure in dict.fromkeys(call.failures):

@@ -24,7 +24,7 @@ OWN = "own"
 
 # A route or parameter that is in none of the tables below fails the test until it is classified.
 PUBLIC_PATHS = [
-    "spec", "livez", "readyz", "startupz", "help", "problems", "ui", "members", "faults", "snapshots",
+    "spec", "livez", "readyz", "startupz", "help", "problems", "ui", "members", "faults", "snapshots", "ns",
 ]
 NEUTRAL_PARAMETERS = [
     "abstraction", "ack", "action", "all", "at", "bookmarks", "by", "candidate", "capacity", "channel",
@@ -35,7 +35,7 @@ NEUTRAL_PARAMETERS = [
     "must_exist", "name", "node", "on_disconnect", "on_expire", "only", "op", "or", "order", "ordering", "owner",
     "parties", "partition", "partitions", "permits", "pretty", "prev", "priority", "redirect", "resource", "rev",
     "revision", "revocation", "scope", "since", "snapshot", "sort", "state", "strategy", "timeout", "to", "ttl",
-    "uncertainty", "value", "verbose", "visibility", "wait", "watch",
+    "confirm", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
 ]
 VOLATILE = {"remaining_ms", "revision", "oldest_age_ms", "infection_ms"}
 

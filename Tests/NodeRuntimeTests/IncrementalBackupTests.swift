@@ -83,13 +83,14 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
     /// Replays from the backup at `base`: "valid" if that gives the history's own state, else the error.
     private func replay(
         _ history: History, from base: UInt64 = 2, to last: UInt64, at time: WallTime? = nil,
-        isRenamed: Bool = false
+        isRenamed: Bool = false, assumesIdle: Bool = false
     ) throws -> String {
         var keyspace = history.state(base)
         var replay = IncrementalReplay(
             after: try checkpoint(keyspace).header, of: history.identity,
             named: isRenamed ? nil : history.name(.full(index: base, term: history.term), at: base),
             in: directory.path, until: time ?? history.time(last))
+        replay.assumesIdle = assumesIdle
         do { try replay.run(on: &keyspace) } catch StartError.failure(let reason) { return reason }
         return keyspace.digest == history.state(last).digest ? "valid" : "mixed"
     }
@@ -120,6 +121,14 @@ private func checkpoint(_ keyspace: Keyspace) throws -> (bytes: [UInt8], header:
         #expect(try replay(ours, to: 5, isRenamed: isRenamed) == "valid")
         #expect(try replay(other, to: 11, isRenamed: isRenamed) == "valid")
         #expect(try replay(ours, to: 8, isRenamed: isRenamed).contains("2 incremental files"))
+    }
+
+    @Test func `assuming an idle store accepts an early end, but no gap`() throws {
+        try write(ours, 3...4)
+        #expect(try replay(ours, to: 4, at: ours.time(9)).contains("add --assume-idle"))
+        #expect(try replay(ours, to: 4, at: ours.time(9), assumesIdle: true) == "valid")
+        try write(ours, 7...8)
+        #expect(try replay(ours, to: 4, at: ours.time(9), assumesIdle: true).contains("entry 5 is missing"))
     }
 
     @Test func `a manual backup taken at a file boundary is matched to its history`() throws {

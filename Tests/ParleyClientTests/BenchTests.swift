@@ -1,3 +1,4 @@
+import CLISupport
 import ParleyClient
 import Platform
 import Primitives
@@ -106,14 +107,20 @@ import Testing
             dialect: dialect, keys: 1, valueSize: 3, rangeSize: 10, writePercent: 50, prefix: "b/", seed: 1)
     }
 
-    private func request(_ dialect: BenchDialect, _ operation: BenchOperation) -> String {
+    private func request(_ dialect: BenchDialect, _ operation: BenchOperation, at url: String = "http://h")
+        -> String
+    {
         var workload = workload(dialect)
         var bytes: [UInt8] = []
-        workload.append(operation, host: Array("h".utf8), to: &bytes)
+        guard let target = Endpoint(url).flatMap({ try? BenchTarget($0) }) else { return "invalid URL" }
+        workload.append(operation, target: target, to: &bytes)
         return String(decoding: bytes, as: UTF8.self)
     }
 
     @Test func `native benchmark requests match the HTTP API`() {
+        #expect(
+            request(.native, .get, at: "http://h/ns/a")
+                == "GET /ns/a/kv/b%2F00000000 HTTP/1.1\r\nHost: h\r\n\r\n")
         #expect(request(.native, .get) == "GET /kv/b%2F00000000 HTTP/1.1\r\nHost: h\r\n\r\n")
         #expect(
             request(.native, .stale) == "GET /kv/b%2F00000000?consistency=stale HTTP/1.1\r\nHost: h\r\n\r\n")

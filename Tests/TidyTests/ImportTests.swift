@@ -124,7 +124,7 @@ private let onlyIn: [String: [String: Set<String>]] = [
     // File system access, and a thread that blocks on it.
     "NodeRuntime": [
         "Glibc": [
-            "PosixDisk.swift", "ReadOnlyDisk.swift", "CurrentThread+Sleep.swift", "SecretReloader.swift",
+            "PosixDisk.swift", "ReadOnlyDisk.swift", "SecretReloader.swift",
             "ClusterKeys.swift",
             "AuditFile.swift", "BackupInput.swift", "BackupDestination.swift", "S3Credentials.swift",
         ],

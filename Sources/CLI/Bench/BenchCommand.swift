@@ -41,7 +41,8 @@ struct BenchCommand: ParsableCommand {
               parley bench --etcd --endpoints http://127.0.0.1:2379
 
             The token and the TLS files come from the environment: PARLEY_AUTH_TOKEN or \
-            PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY.
+            PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY. To measure a \
+            namespace, give the URLs of its replicas, such as http://n4:7071/ns/orders.
             """)
 
     @Argument(help: ArgumentHelp("The operations to measure. (default: all)", valueName: "operation"))
@@ -157,7 +158,7 @@ struct BenchCommand: ParsableCommand {
 
     func targets(_ environment: Environment) throws(CommandFailure) -> [BenchTarget] {
         var targets: [BenchTarget] = []
-        for endpoint in try environment.endpoints(target.endpoints) {
+        for endpoint in try environment.endpoints(target.endpoints, namespace: nil) {
             targets.append(try BenchTarget(endpoint, environment))
         }
         return targets

@@ -12,14 +12,18 @@ struct BenchTarget {
     var address: String
     /// The value of the `Host` header, followed by the `Authorization` header if there is a token.
     var host: [UInt8]
+    /// The path of the namespace; empty for the default one.
+    var basePath: [UInt8]
     /// The TLS settings; nil for plain HTTP.
     var tls: BenchTLSContext?
 
     init(_ endpoint: Endpoint, _ environment: Environment = .process) throws(CommandFailure) {
         let isEncrypted = endpoint.url.hasPrefix("https://")
-        let authority = String(endpoint.url.dropFirst(isEncrypted ? 8 : 7))
+        let node = endpoint.with(namespace: nil).url
+        let authority = String(node.dropFirst(isEncrypted ? 8 : 7))
+        basePath = Array(endpoint.url.utf8.dropFirst(node.utf8.count))
         guard !authority.contains("/") else {
-            throw .usage("--endpoints: bench needs a URL without a path, not \(endpoint)")
+            throw .usage("--endpoints: bench needs a URL without a path other than /ns/NAME, not \(endpoint)")
         }
         tls = isEncrypted ? try BenchTLSContext(environment) : nil
         let credentials = endpoint.token.map { "\r\nAuthorization: Bearer \($0)" } ?? ""
@@ -180,11 +184,11 @@ struct BenchRun: ~Copyable {
             if let key = loading {
                 guard key < workload.keys else { return }
                 loading = key + 1
-                workload.appendPut(key, host: targets[connection.target].host, to: &connection.output)
+                workload.appendPut(key, target: targets[connection.target], to: &connection.output)
             } else {
                 guard let due = schedule.take(now) else { return }
                 startedAt = due
-                workload.append(operation, host: targets[connection.target].host, to: &connection.output)
+                workload.append(operation, target: targets[connection.target], to: &connection.output)
             }
             idle.removeLast()
             connection.startedAt = startedAt

@@ -70,35 +70,37 @@ struct Workload {
         self.generator = generator
     }
 
-    /// Appends a request of this kind to `bytes`; `host` is the value of its `Host` field.
-    mutating func append(_ operation: BenchOperation, host: [UInt8], to bytes: inout [UInt8]) {
+    /// Appends a request of this kind to `bytes`.
+    mutating func append(_ operation: BenchOperation, target: BenchTarget, to bytes: inout [UInt8]) {
         let key = Int(generator.next(below: UInt64(keys)))
         switch operation {
-        case .put: appendPut(key, host: host, to: &bytes)
-        case .get: appendGet(key, stale: false, host: host, to: &bytes)
-        case .stale: appendGet(key, stale: true, host: host, to: &bytes)
-        case .range: appendRange(key, host: host, to: &bytes)
+        case .put: appendPut(key, target: target, to: &bytes)
+        case .get: appendGet(key, stale: false, target: target, to: &bytes)
+        case .stale: appendGet(key, stale: true, target: target, to: &bytes)
+        case .range: appendRange(key, target: target, to: &bytes)
         case .mixed:
             if generator.next(below: 100) < UInt64(writePercent) {
-                appendPut(key, host: host, to: &bytes)
+                appendPut(key, target: target, to: &bytes)
             } else {
-                appendGet(key, stale: false, host: host, to: &bytes)
+                appendGet(key, stale: false, target: target, to: &bytes)
             }
         }
     }
 
     /// Appends a put of the key with this number.
-    mutating func appendPut(_ key: Int, host: [UInt8], to bytes: inout [UInt8]) {
+    mutating func appendPut(_ key: Int, target: BenchTarget, to bytes: inout [UInt8]) {
         let value = values[Int(generator.next(below: UInt64(values.count)))]
         switch dialect {
         case .native:
-            bytes += "PUT /kv/".utf8
+            bytes += "PUT ".utf8
+            bytes += target.basePath
+            bytes += "/kv/".utf8
             bytes += keyTexts[key]
-            finish(host, length: value.count, to: &bytes)
+            finish(target, length: value.count, to: &bytes)
             bytes += value
         case .etcd:
             post(
-                "/v3/kv/put", host,
+                "/v3/kv/put", target,
                 [
                     Array("{\"key\":\"".utf8), keyTexts[key], Array("\",\"value\":\"".utf8), value,
                     Array("\"}".utf8),
@@ -106,30 +108,35 @@ struct Workload {
         }
     }
 
-    private func appendGet(_ key: Int, stale: Bool, host: [UInt8], to bytes: inout [UInt8]) {
+    private func appendGet(_ key: Int, stale: Bool, target: BenchTarget, to bytes: inout [UInt8]) {
         switch dialect {
         case .native:
-            bytes += "GET /kv/".utf8
+            bytes += "GET ".utf8
+            bytes += target.basePath
+            bytes += "/kv/".utf8
             bytes += keyTexts[key]
             if stale { bytes += "?consistency=stale".utf8 }
-            finish(host, length: nil, to: &bytes)
+            finish(target, length: nil, to: &bytes)
         case .etcd:
             let end = stale ? "\",\"serializable\":true}" : "\"}"
             post(
-                "/v3/kv/range", host, [Array("{\"key\":\"".utf8), keyTexts[key], Array(end.utf8)], to: &bytes)
+                "/v3/kv/range", target, [Array("{\"key\":\"".utf8), keyTexts[key], Array(end.utf8)],
+                to: &bytes)
         }
     }
 
-    private func appendRange(_ key: Int, host: [UInt8], to bytes: inout [UInt8]) {
+    private func appendRange(_ key: Int, target: BenchTarget, to bytes: inout [UInt8]) {
         switch dialect {
         case .native:
-            bytes += "GET /kv?start=".utf8
+            bytes += "GET ".utf8
+            bytes += target.basePath
+            bytes += "/kv?start=".utf8
             bytes += keyTexts[key]
             bytes += "&limit=\(rangeSize)".utf8
-            finish(host, length: nil, to: &bytes)
+            finish(target, length: nil, to: &bytes)
         case .etcd:
             post(
-                "/v3/kv/range", host,
+                "/v3/kv/range", target,
                 [
                     Array("{\"key\":\"".utf8), keyTexts[key], Array("\",\"range_end\":\"".utf8), rangeEnd,
                     Array("\",\"limit\":\(rangeSize)}".utf8),
@@ -137,17 +144,17 @@ struct Workload {
         }
     }
 
-    private func post(_ path: String, _ host: [UInt8], _ body: [[UInt8]], to bytes: inout [UInt8]) {
+    private func post(_ path: String, _ target: BenchTarget, _ body: [[UInt8]], to bytes: inout [UInt8]) {
         bytes += "POST ".utf8
         bytes += path.utf8
-        finish(host, length: body.reduce(0) { $0 + $1.count }, to: &bytes)
+        finish(target, length: body.reduce(0) { $0 + $1.count }, to: &bytes)
         for part in body { bytes += part }
     }
 
     /// Appends the rest of the request head, after the request target.
-    private func finish(_ host: [UInt8], length: Int?, to bytes: inout [UInt8]) {
+    private func finish(_ target: BenchTarget, length: Int?, to bytes: inout [UInt8]) {
         bytes += " HTTP/1.1\r\nHost: ".utf8
-        bytes += host
+        bytes += target.host
         if let length {
             bytes += "\r\nContent-Type: ".utf8
             bytes += dialect == .etcd ? "application/json".utf8 : "application/octet-stream".utf8

@@ -132,6 +132,18 @@ package struct Environment: Sendable {
         }
     }
 
+    /// Like ``endpoints(_:tokenFile:)``, but in the namespace that the flag or `PARLEY_NS` names.
+    package func endpoints(
+        _ flag: String?, namespace: String?, tokenFile: String? = nil
+    ) throws(CommandFailure) -> [Endpoint] {
+        let nodes = try endpoints(flag, tokenFile: tokenFile)
+        guard namespace?.isEmpty != true else { throw .usage("--ns is empty: name a namespace, or default") }
+        // A namespace in the URLs of a flag takes precedence over the variable.
+        let isNamedByURL = flag != nil && nodes[0].namespace != nil
+        guard let name = try isNamedByURL ? namespace : value(namespace, "PARLEY_NS") else { return nodes }
+        return nodes.map { $0.with(namespace: name) }
+    }
+
     /// Returns the comma-separated values of `flags` or, if there are no flags, of the environment variable
     /// `name`.
     package func list(_ flags: [String], _ name: String) -> [String] {

@@ -16,6 +16,12 @@ package struct ChildEnvironment {
         if parent["PARLEY_ENDPOINTS"] == nil {
             set("PARLEY_ENDPOINTS", endpoints.map(\.url).joined(separator: ","))
         }
+        // The child must use this process's namespace, whatever the inherited variables name.
+        let inheritsNamespace =
+            parent["PARLEY_NS"] != nil || parent["PARLEY_ENDPOINTS"]?.contains("/ns/") == true
+        if let name = endpoints[0].namespace ?? (inheritsNamespace ? "default" : nil) {
+            set("PARLEY_NS", name)
+        }
         for name in ["PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY"] {
             if let path = parent[name] { set(name, absolutePath(path)) }
         }

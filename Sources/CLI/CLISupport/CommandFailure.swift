@@ -38,6 +38,8 @@ package struct CommandFailure: Error {
         let code: ExitStatus =
             switch error {
             case .refused(let problem) where problem.status == 412: .preconditionFailed
+            // A script must not take a misspelt namespace for a missing key.
+            case .refused(let problem) where problem.code == "namespace_not_found": .failure
             case .refused(let problem) where problem.status == 404: .notFound
             case .refused, .malformed: .failure
             case .unavailable, .unknownOutcome: .unavailable

@@ -6,7 +6,8 @@ import Primitives
 package enum KnownVariables {
     /// Settings of client commands.
     private static let client = [
-        "PARLEY_ENDPOINTS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN", "PARLEY_TOKEN_FILE",
+        "PARLEY_ENDPOINTS", "PARLEY_NS", "PARLEY_TIMEOUT", "PARLEY_TOKEN", "PARLEY_AUTH_TOKEN",
+        "PARLEY_TOKEN_FILE",
         "PARLEY_CA", "PARLEY_CLIENT_CERT", "PARLEY_CLIENT_KEY",
     ]
 

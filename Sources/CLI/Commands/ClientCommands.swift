@@ -23,7 +23,8 @@ package let clientCommands: [CommandGroup] = [
     CommandGroup(
         name: "Cluster",
         subcommands: [
-            DoctorSubcommand.self, StatusCommand.self, Members.self, LeaderCommand.self, Transfer.self,
+            DoctorSubcommand.self, StatusCommand.self, Members.self, NamespaceSubcommand.self,
+            LeaderCommand.self, Transfer.self,
             GossipSubcommand.self, VerifySubcommand.self,
             SpecSubcommand.self, TransitionsSubcommand.self,
         ]),

@@ -22,6 +22,11 @@ package struct ClientOptions: ParsableArguments {
             valueName: "time"))
     var timeout: DurationArgument?
 
+    @Option(
+        name: .customLong("ns"),
+        help: ArgumentHelp("The namespace. Environment: PARLEY_NS. (default: default)", valueName: "name"))
+    var namespace: String?
+
     @OptionGroup var encryption: TLSOptions
 
     @Option(
@@ -52,7 +57,7 @@ package struct ClientOptions: ParsableArguments {
     func client(
         _ environment: Environment = .process, waiting: Instant.TimeAmount = .zero
     ) throws(CommandFailure) -> ClusterClient<CurlTransport> {
-        let nodes = try environment.endpoints(endpoints, tokenFile: tokenFile)
+        let nodes = try environment.endpoints(endpoints, namespace: namespace, tokenFile: tokenFile)
         let limit = try environment.value(timeout, "PARLEY_TIMEOUT")?.span ?? .seconds(5)
         guard limit > .zero else { throw .usage("--timeout must be greater than zero") }
         return ClusterClient(endpoints: nodes, timeout: limit + waiting, transport: CurlTransport())

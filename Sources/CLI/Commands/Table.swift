@@ -205,6 +205,12 @@ extension Table {
             ("USER", "user"), ("REQUESTS/S", "requests_per_s"), ("BYTES/S", "bytes_per_s"),
             ("CONNECTIONS", "connections"), ("WATCHES", "watches"), ("WAITERS", "waiters"),
         ])
+    static let namespaces = Table(
+        noun: "namespace",
+        columns: [
+            ("NAME", "name"), ("STATE", "state"), ("REPLICAS", "replicas"), ("NODES", "nodes"),
+            ("JOINING", "joining"), ("LEAVING", "leaving"),
+        ])
     static let quotas = Table(
         noun: "quota", columns: [("PREFIX", "prefix"), ("BYTES", "bytes"), ("AT MOST", "max_bytes")])
     static let audit = Table(

@@ -122,7 +122,9 @@ public final class ChangeStream {
     }
 
     /// Sends one request and reads its lines.
-    private func run(at endpoint: Endpoint, _ body: (Line) -> Bool) throws(ClientError) -> RequestOutcome {
+    private func run(at endpoint: Endpoint, isRedirected: Bool = false, _ body: (Line) -> Bool)
+        throws(ClientError) -> RequestOutcome
+    {
         var watchRequest = baseRequest
         watchRequest.query.append(("wait", "\(waitTime.milliseconds)ms"))
         if !watchesLockState {
@@ -181,9 +183,15 @@ public final class ChangeStream {
             return lastLine == nil ? .failed("the stream ended before the node sent any data") : .completed
         }
         let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
-        return .rejected(
-            Problem(ParleyResponse(status: response.status, headers: fields, body: input, endpoint: endpoint))
-        )
+        let rejection = ParleyResponse(
+            status: response.status, headers: fields, body: input, endpoint: endpoint)
+        guard let replicas = rejection.replicas else { return .rejected(Problem(rejection)) }
+        var outcome = RequestOutcome.failed(ParleyResponse.noReplicaReason)
+        for replica in isRedirected ? [] : replicas {
+            outcome = try run(at: replica, isRedirected: true, body)
+            guard case .failed = outcome else { break }
+        }
+        return outcome
     }
 
     /// Passes a line to `body`, unless the line is an error. Returns the request's outcome, or nil if the
@@ -200,7 +208,11 @@ public final class ChangeStream {
         let wantsMore = body(line)
         recordPosition(line.json)
         guard wantsMore else { return .success(.stopped) }
-        return line.json["bye"] == nil ? nil : .success(.failed("the node is stopping"))
+        return line.json["bye"] == nil
+            ? nil
+            : .success(
+                .failed(
+                    endpoint.namespace == nil ? "the node is stopping" : "the replica is stopping or moving"))
     }
 
     /// Updates the revision from which the stream resumes, based on a received line.

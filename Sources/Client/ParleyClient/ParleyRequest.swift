@@ -96,7 +96,8 @@ public enum TransportResult: Sendable {
     case failed(reason: String, mayHaveArrived: Bool)
 }
 
-/// Sends one request to one endpoint, without following redirects or retrying.
+/// Sends one request to one endpoint. It may follow the redirect to a namespace's replica, but never repeats
+/// a request that may have been executed.
 public protocol Transport {
     /// Sends the request and waits up to `timeout` for the response, and up to `connectTimeout` for the
     /// connection.

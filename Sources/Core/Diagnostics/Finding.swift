@@ -32,6 +32,8 @@ package struct Finding: Sendable, Equatable {
         case nodeSilent = "node_silent"
         case wrongNode = "wrong_node"
         case noVote = "no_vote"
+        case namespaceUnavailable = "namespace_unavailable"
+        case namespaceDegraded = "namespace_degraded"
         case linkCut = "link_cut"
         case datagramsLost = "datagrams_lost"
         case diskSlow = "disk_slow"

@@ -46,6 +46,7 @@ package struct MemoryStats: DiagnosticCheck {
             "history": compaction,
             "keys": "curl '\(url)/kv?delimiter=/'  # then delete keys, or raise --memory-limit",
             "tasks": "curl '\(url)/tasks?state=ready'  # then start workers, or cancel tasks",
+            "namespaces": "curl '\(url)/ns'  # then delete data, or move replicas to other nodes",
             "jobs": "curl '\(url)/jobs'  # then finish or cancel jobs",
             "queues": "curl '\(url)/queues'  # then consume, purge or delete queues",
             "logged_messages": "curl '\(url)/participants'  # then empty their inboxes",

@@ -15,7 +15,7 @@ public struct Limits: Sendable {
     public var fieldCount = 100
     /// The maximum body size, unless ``bodyLimits`` overrides it (413).
     public var body = 2 * 1024 * 1024
-    /// Body limits by raw path prefix (without `/api/v1`). The first match applies.
+    /// Body limits by raw path prefix (without `/api/v1` and `/ns/NAME`). The first match applies.
     public var bodyLimits: [BodyLimit] = []
     /// The maximum total size of all partially received request bodies in a server; beyond it, requests get
     /// status 503. One body is exempt from the total.
@@ -71,7 +71,7 @@ public struct Limits: Sendable {
     /// The limit for a request to `path`.
     func bodyLimit(of path: [UInt8]) -> Int {
         if bodyLimits.isEmpty { return body }
-        let path = path[PathTable.prefixLength(of: path)...]
+        let path = NamespacePath(path)?.rest ?? path[PathTable.prefixLength(of: path)...]
         return bodyLimits.first { path.starts(with: $0.prefix.utf8) }?.bytes ?? body
     }
 }

@@ -87,6 +87,19 @@ public struct Response: Sendable {
         return nil
     }
 
+    /// Inserts `prefix` before the absolute paths in `Location`, `Content-Location` and `Link`.
+    public mutating func prefixLinks(with prefix: String) {
+        func rewrite(_ name: StaticString, opening: String = "") {
+            guard nameFilter & Response.filterBit(for: name) != 0, let value = fieldText(name.description),
+                value.hasPrefix(opening + "/")
+            else { return }
+            setField(name, opening + prefix + value.dropFirst(opening.count))
+        }
+        rewrite("Location")
+        rewrite("Content-Location")
+        rewrite("Link", opening: "<")
+    }
+
     private mutating func appendValue(_ value: Span<UInt8>) {
         if areValueBytes(value) {
             unsafe value.withUnsafeBufferPointer { unsafe lines.append(contentsOf: $0) }

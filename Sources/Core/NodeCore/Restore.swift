@@ -28,6 +28,8 @@ public struct RestoreSettings: Sendable {
     /// does not vote until it has queried its peers: see ``VoteEligibility``. Nil for a node that bootstraps
     /// a cluster alone.
     public var newDisk: UInt64?
+    /// Whether the node is known to have peers, even if its data and the initial members suggest otherwise.
+    public var hasPeers = false
     /// Whether the whole log is treated as committed, for recovery after the quorum is lost.
     public var commitsWholeLog = false
 
@@ -303,7 +305,8 @@ private func replay<D: Disk>(
     // A single-node cluster has no peers that could confirm its state, so its node never abstains from
     // voting.
     let list = base.keyspace.memberList
-    restored.abstains = abstains && (list.version > 0 ? list.active.count : settings.voters.count) > 1
+    let memberCount = list.version > 0 ? list.active.count : settings.voters.count
+    restored.abstains = abstains && (memberCount > 1 || settings.hasPeers)
     let raft = Raft(options: settings.options, restored: restored, seed: seed, now: now)
     return Replica(
         raft: raft, keyspace: base.keyspace, configuration: members, tail: tail, checkpoint: base.reference,

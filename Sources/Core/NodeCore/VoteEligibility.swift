@@ -54,6 +54,14 @@ public struct VoteEligibility: Sendable {
         }
     }
 
+    /// Rules out a bootstrap, because the group is known to exist. A node without a vote catches up instead,
+    /// even if all other data directories are empty too.
+    public mutating func assumeBootstrapped(_ node: inout Node) {
+        guard let voterState = bootstrap?.voterState else { return }
+        bootstrap = .replaced(localID: localID, voterState: voterState)
+        node.rejoin()
+    }
+
     /// When ``progress(_:at:wall:directory:on:)`` is next due.
     public func deadline(of node: borrowing Node) -> Instant {
         if pendingState != nil { return nextWriteAt }

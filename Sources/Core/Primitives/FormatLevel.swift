@@ -39,6 +39,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let peerSecret = FormatLevel(3)
     /// Adds ownership to leases, requests and derived tokens. Writes are checked against the owner.
     public static let owners = FormatLevel(3)
+    /// Adds namespaces, and grants that name one.
+    public static let namespaces = FormatLevel(3)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
 

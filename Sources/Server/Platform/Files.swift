@@ -78,6 +78,14 @@ public enum Files {
         try systemCall("unlink") { unlink(path) }
     }
 
+    /// Removes a directory and everything in it. Symbolic links are removed, not followed.
+    public static func removeRecursively(_ path: String) throws(SystemError) {
+        guard unlink(path) != 0, errno != ENOENT else { return }
+        guard errno == EISDIR else { throw SystemError(code: errno, call: "unlink") }
+        for name in try list(path) { try removeRecursively("\(path)/\(name)") }
+        try systemCall("rmdir") { rmdir(path) }
+    }
+
     /// Makes the creations, renames and removals in a directory durable.
     public static func syncDirectory(_ path: String) throws(SystemError) {
         let directory = Descriptor(

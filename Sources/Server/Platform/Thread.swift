@@ -3,6 +3,7 @@
 
 import CPlatform
 import Glibc
+public import Primitives
 
 /// A handle to a started thread. Dropping it without ``join()`` detaches the thread.
 public struct OwnedThread: ~Copyable, Sendable {
@@ -63,6 +64,15 @@ public enum CurrentThread {
         var buffer = [CChar](repeating: 0, count: 16)
         parley_thread_name(&buffer, buffer.count)
         return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
+    /// Sleeps for about this long. Must not be called on an event loop, except to inject a pause.
+    public static func sleep(for span: Instant.TimeAmount) {
+        guard span > .zero else { return }
+        var left = timespec(
+            tv_sec: Int(span.nanoseconds / 1_000_000_000), tv_nsec: Int(span.nanoseconds % 1_000_000_000))
+        var rest = timespec()
+        while nanosleep(&left, &rest) != 0 && errno == EINTR { left = rest }
     }
 
     /// Lowers the priority of this thread only, to a nice value from 1 to 19.

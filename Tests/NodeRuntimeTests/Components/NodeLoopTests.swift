@@ -1,6 +1,7 @@
 import HTTP
 import HTTPServer
 import NodeCore
+import PeerTransport
 import Platform
 import Primitives
 import Replication
@@ -27,9 +28,10 @@ private final class RunningNode {
         address = "\(server.boundAddress)"
         let poller = try Poller()
         try server.register(with: poller)
-        mailbox = try Mailbox(capacity: 1_024)
+        let queues = try ReplicaQueues()
+        mailbox = queues.mailbox
         try poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
-        diskQueue = try Mailbox(capacity: 1_024)
+        diskQueue = queues.disk
 
         let memberList = try MemberList(configuration)
         var restored = try createReplica(configuration, memberList)
@@ -44,12 +46,10 @@ private final class RunningNode {
             gate: gate, http: HTTPTransport(environment: environment, server: server, inbound: []),
             datagrams: DatagramTransport(
                 socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
-            peerChannel: FakePeerChannel(),
+            peerChannel: FakePeerChannel(), makeTransport: { try PeerTransport(headers: $0, report: $1) },
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             faultControl: FaultControl(),
-            mailbox: mailbox, diskQueue: diskQueue, checkpointQueue: try Mailbox(capacity: 64),
-            longReadQueue: try Mailbox(capacity: 4),
-            passwordQueue: try Mailbox(capacity: 4), backupQueue: try Mailbox(capacity: 4), auditFile: nil,
+            queues: queues, passwordQueue: try Mailbox(capacity: 4), auditFile: nil,
             serverSecrets: nil,
             secretFiles: nil, machineToken: nil, persistedLevel: restored.directory.level, backupWriter: 0,
             processID: 1)

@@ -1,12 +1,11 @@
 package import ArgumentParser
 package import CLISupport
-import Glibc
 import JSON
 package import ParleyClient
 import Platform
 import Primitives
 
-/// Creates a snapshot on a node and downloads it in chunks.
+/// Saves a snapshot of each namespace to a file.
 package struct TakeBackup: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "take", abstract: "Save a backup to a file (the default subcommand).")
@@ -22,9 +21,13 @@ package struct TakeBackup: ParsableCommand {
     package func run() throws {
         try Self.rejectTerminal(file)
         var client = try connection.client(waiting: .seconds(60))
+        let only = client.endpoints[0].namespace ?? connection.namespace ?? Environment.process["PARLEY_NS"]
+        let namespaces = only == nil ? try listNamespaces(&client) : []
+        guard namespaces.isEmpty else { return try saveArchive(namespaces, &client) }
         let saved = try Self.save(file, stale: stale, &client)
         if connection.json, !OutputFile.isStandardOutput(file) { return printResponse(saved.answer.body) }
-        OutputFile.report("\(saved.size) bytes as of revision \(saved.revision)", beside: file)
+        let scope = only.map { ", only the namespace \($0)" } ?? ""
+        OutputFile.report("\(saved.size) bytes as of revision \(saved.revision)\(scope)", beside: file)
     }
 
     package static func rejectTerminal(_ file: String) throws(CommandFailure) {
@@ -37,57 +40,80 @@ package struct TakeBackup: ParsableCommand {
         _ file: String, stale: Bool, _ client: inout ClusterClient<CurlTransport>,
         progress: ProgressReporter = ProgressReporter()
     ) throws -> (size: UInt64, revision: UInt64, answer: ParleyResponse) {
-        var request = ParleyRequest("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
-        // Retrying is safe: at worst, the node takes the snapshot twice.
-        request.isIdempotent = true
         var progress = progress
         defer { progress.finish() }
-        let response = try progress.during("waiting for a snapshot") { () throws(CommandFailure) in
-            try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
-        }
-        let json = try withClientErrors { () throws(ClientError) in try response.json() }
-        guard let id = json.text("id"), let size = json.number("size"), let revision = json.number("revision")
-        else {
-            throw CommandFailure(
-                .failure, "the response of \(response.endpoint) does not identify the snapshot")
-        }
-        let context = "cannot write \(Terminal.printable(file.rawBytes))"
-        var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(file) }
-        var (offset, checksum) = (UInt64(0), UInt32(0))
-        while offset < size {
-            progress.show("saved", Int(offset), of: Int(size))
-            let chunk = try downloadChunk(of: id, from: offset, at: response.endpoint, &client)
-            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
-            checksum = CRC32C.checksum(chunk, continuing: checksum)
-            offset += UInt64(chunk.count)
-        }
-        let expected = json.text("crc32c")
-        guard expected == nil || expected == hexadecimal(UInt64(checksum), digits: 8) else {
-            throw CommandFailure(.failure, "the downloaded backup failed its checksum; try again")
-        }
-        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
-        return (size, revision, response)
+        let snapshot = try SnapshotDownload(stale: stale, &client, &progress)
+        try write(file) { append in try snapshot.download(&client, &progress, write: append) }
+        return (snapshot.size, snapshot.revision, snapshot.response)
     }
 
-    /// Downloads the chunk at `offset`, retrying a few times if the node fails.
-    private static func downloadChunk(
-        of id: String, from offset: UInt64, at endpoint: Endpoint,
-        _ client: inout ClusterClient<CurlTransport>
-    ) throws(CommandFailure) -> [UInt8] {
-        let range = "bytes=\(offset)-\(offset + 4 << 20 - 1)"
-        var reason = ""
-        for attempt in 0..<5 {
-            if attempt > 0 { usleep(200_000 << attempt) }
-            let request = ParleyRequest("GET", "/snapshots/\(id)", headers: [("Range", range)])
-            switch client.sendWithRetries(request, to: endpoint) {
-            case .answered(let response) where response.status == 206 && !response.body.isEmpty:
-                return response.body
-            case .answered(let response) where response.status < 500:
-                throw CommandFailure(.refused(Problem(response)))
-            case .answered(let response): reason = Problem(response).description
-            case .failed(let text, _): reason = text
-            }
+    private static func write(_ file: String, _ body: (([UInt8]) throws -> Void) throws -> Void) throws {
+        let context = "cannot write \(Terminal.printable(file.rawBytes))"
+        var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(file) }
+        try body { chunk in
+            try withSystemErrors(context) { () throws(SystemError) in try output.write(chunk) }
         }
-        throw CommandFailure(.unavailable, "\(endpoint): \(reason)")
+        try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+    }
+
+    /// Returns the names of the namespaces that have data.
+    private func listNamespaces(_ client: inout ClusterClient<CurlTransport>) throws(CommandFailure)
+        -> [String]
+    {
+        // One page holds the maximum number of namespaces.
+        let query = queryItems(("limit", "1000"), ("consistency", stale ? "stale" : nil))
+        return try withClientErrors { () throws(ClientError) in
+            let response = try client.perform(ParleyRequest("GET", "/ns", query: query))
+            // An earlier release has no such route. A client that may not list may not back up either, and
+            // the snapshot request names the permission that it lacks.
+            if [401, 403, 404].contains(response.status) { return [] }
+            guard response.status == 200 else { throw .refused(Problem(response)) }
+            let items = try response.json().items("items") ?? []
+            return items.filter { $0.text("state") != "creating" }.compactMap { $0.text("name") }
+        }
+    }
+
+    /// Writes a tar archive with the default namespace first. Each namespace is saved at its own revision.
+    private func saveArchive(_ names: [String], _ client: inout ClusterClient<CurlTransport>) throws {
+        var progress = ProgressReporter()
+        let time = Clock.wallTime()
+        var saved: [(name: String, size: UInt64, revision: UInt64)] = []
+        try Self.write(file) { append in
+            defer { progress.finish() }
+            for name in ["default"] + names {
+                var part = ClusterClient(
+                    endpoints: client.endpoints.map { $0.with(namespace: name) }, timeout: client.timeout,
+                    transport: CurlTransport())
+                let snapshot: SnapshotDownload
+                do { snapshot = try SnapshotDownload(stale: stale, &part, &progress) } catch let failure
+                    as CommandFailure
+                {
+                    throw CommandFailure(failure.code, "namespace \(name): \(failure.message)")
+                }
+                // The default namespace's snapshot lists the others, and a restore needs all of them.
+                guard try name != "default" || listNamespaces(&client) == names else {
+                    throw CommandFailure(.failure, "a namespace was created or deleted meanwhile; try again")
+                }
+                let header = TarHeader(name: "\(name).parley", size: Int(snapshot.size), time: time)
+                try append(header.encode())
+                try snapshot.download(&part, &progress, write: append)
+                try append([UInt8](repeating: 0, count: header.padding))
+                saved.append((name, snapshot.size, snapshot.revision))
+            }
+            try append(TarHeader.trailer)
+        }
+        guard connection.json, !OutputFile.isStandardOutput(file) else {
+            for (name, size, revision) in saved {
+                OutputFile.report("\(name): \(size) bytes as of revision \(revision)", beside: file)
+            }
+            return
+        }
+        printResponse(
+            jsonObject { json in
+                json.field("size", saved.reduce(0) { $0 + $1.size })
+                json.field("revision", saved[0].revision)
+                json.name("namespaces")
+                json.value(.array(names.map { .string($0) }))
+            })
     }
 }

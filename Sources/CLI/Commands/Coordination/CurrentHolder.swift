@@ -26,7 +26,11 @@ struct CurrentHolder {
         do throws(ClientError) {
             remaining = try client.lease(lease).remaining ?? .zero
         } catch {
-            if case .refused(let problem) = error, problem.status == 404 { return false }
+            if case .refused(let problem) = error, problem.status == 404,
+                problem.code != "namespace_not_found"
+            {
+                return false
+            }
             throw CommandFailure(error)
         }
         // An increase in the remaining time means that the lease was renewed. Allow 100 ms, because nodes

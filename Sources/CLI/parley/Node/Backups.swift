@@ -16,7 +16,9 @@ struct Backup: ParsableCommand {
               parley backup - | gzip >cluster.parley.gz
 
             A backup contains all replicated state at one revision: keys with their history, leases, \
-            locks, queues, tasks and so on. Any node can provide it; without a quorum, use --stale.
+            locks, queues, tasks and so on. Any node can provide it; without a quorum, use --stale. \
+            If the cluster has namespaces, the file is a tar archive with one backup for each. With --ns, \
+            it is the backup of that namespace alone.
             """,
         subcommands: [TakeBackup.self, Verify.self], defaultSubcommand: TakeBackup.self)
 
@@ -34,6 +36,8 @@ struct Backup: ParsableCommand {
             Terminal.line(
                 "valid: \(formatCount(backup.keys, "key")) as of revision \(backup.revision), last changed "
                     + "\(backup.time.rfc3339), \(backup.bytes) bytes")
+            printNamespaces(of: backup)
+            for name in backup.absentNamespaces { Terminal.line("namespace \(name): not in this file") }
         }
     }
 }
@@ -74,14 +78,47 @@ struct Restore: ParsableCommand {
             valueName: "directory"
         ))
     var changes: String?
+    @Flag(
+        help: """
+            With --at, assume that a namespace whose files end before that time had no later writes. \
+            Writes in files that are missing from the end are lost without a warning.
+            """)
+    var assumeIdle = false
+    @Option(
+        name: .customLong("namespace"),
+        help: ArgumentHelp(
+            "Take a namespace's data from this backup, such as one that --backup-to wrote. Repeatable.",
+            valueName: "name=file"))
+    var namespaceFiles: [String] = []
+    @Option(
+        name: .customLong("without-namespace"),
+        help: ArgumentHelp("Leave out this namespace. Repeatable.", valueName: "name"))
+    var omittedNamespaces: [String] = []
     @OptionGroup(title: "Identity") var identity: Serve.Identity
 
+    private func namespaceBackups() throws(CommandFailure) -> NamespaceBackups {
+        var backups = NamespaceBackups()
+        backups.omitted = omittedNamespaces
+        for text in namespaceFiles {
+            let parts = text.split(separator: "=", maxSplits: 1).map(String.init)
+            guard parts.count == 2, backups.files.updateValue(parts[1], forKey: parts[0]) == nil else {
+                throw .usage("--namespace takes NAME=FILE, once for each namespace")
+            }
+        }
+        return backups
+    }
+
     func run() throws {
+        let namespaces = try namespaceBackups()
         guard changes == nil || at != nil else { throw CommandFailure.usage("--changes needs --at") }
+        guard !assumeIdle || at != nil else { throw CommandFailure.usage("--assume-idle needs --at") }
         let configuration = try identity.configuration(.process)
         var progress = ProgressReporter()
         let backup = try withStartErrors { () throws(StartError) in
-            try restoreBackup(file, into: configuration, at: at, changes: changes) {
+            try restoreBackup(
+                file, into: configuration, at: at, changes: changes, assumesIdle: assumeIdle,
+                namespaces: namespaces
+            ) {
                 progress.show($0, $1, of: $2)
             }
         }
@@ -89,7 +126,12 @@ struct Restore: ParsableCommand {
         Terminal.line(
             "\(configuration.dataDirectory) is ready for parley serve: \(formatCount(backup.keys, "key")) "
                 + "as of " + (at ?? "revision \(backup.revision)"))
+        printNamespaces(of: backup)
     }
+}
+
+private func printNamespaces(of backup: BackupSummary) {
+    for (name, keys) in backup.namespaces { Terminal.line("namespace \(name): \(formatCount(keys, "key"))") }
 }
 
 /// Runs `body` and converts its `StartError` to a `CommandFailure`.

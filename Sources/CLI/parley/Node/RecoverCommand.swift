@@ -65,6 +65,10 @@ struct RecoverCommand: ParsableCommand {
         if assessment.isComplete {
             printStatus("This assumes that each directory is as its node left it, and not an earlier copy.")
         }
+        for (name, group) in best.namespaces {
+            printStatus(
+                "The namespace \(name) is not included: recover it from the directories groups/\(group)-*.")
+        }
         guard let backup else { return }
         let context = "cannot write \(Terminal.printable(backup.rawBytes))"
         var output = try withSystemErrors(context) { () throws(SystemError) in try OutputFile(backup) }

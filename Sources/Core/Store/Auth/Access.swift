@@ -129,6 +129,8 @@ public struct Access: Sendable {
     /// The per-node rate limits by user name. The entry ``RateLimits/defaultUser`` applies to users without
     /// their own.
     public internal(set) var limits: [String: RateLimits] = [:]
+    /// In a namespace, the ``version`` of the root group's state that was copied last; nil if none was.
+    var mirroredVersion: UInt64?
 
     /// Whether the first user has been created. From then on, at least one user is an administrator.
     public var isBootstrapped: Bool { !users.isEmpty }
@@ -193,7 +195,7 @@ public struct Permissions: Sendable, Equatable {
     /// Returns whether the permission is granted on the named resource.
     func allows(_ permission: Permission, _ kind: ResourceKind, _ name: UnsafeRawBufferPointer) -> Bool {
         if let scope {
-            guard scope.kind == nil || scope.kind == kind, unsafe scope.matches(name) else { return false }
+            guard scope.covers(kind), unsafe scope.matches(name) else { return false }
         }
         var isAllowed = false
         for grant in grants where unsafe grant.applies(permission, kind) && grant.matches(name) {
@@ -263,8 +265,7 @@ public struct Permissions: Sendable, Equatable {
         let readableRanges = ReadableRanges(
             found.filter { !$0.isDenial }.map(\.names), without: found.filter(\.isDenial).map(\.names))
         guard let scope else { return readableRanges }
-        return scope.kind == nil || scope.kind == kind
-            ? readableRanges.within(scope.names) : readableRanges.within(.empty)
+        return readableRanges.within(scope.covers(kind) ? scope.names : .empty)
     }
 }
 
@@ -346,6 +347,9 @@ extension Access {
         (isEnabled, version) = (settings.isEnabled, settings.version)
         (self.users, self.roles, self.tokens, self.limits) = (users, roles, tokens, limits)
         tokenParents = parents
+        if state.contains(RowKey(.mirroredAccess)) {
+            mirroredVersion = state.singleton(.mirroredAccess, or: UInt64.zero)
+        }
     }
 
     private static func read<Value: BinaryCodable>(_ kind: RowKind, _ state: Coordination) -> [String: Value]?
@@ -401,12 +405,16 @@ extension Keyspace {
         var toRemove = access.tokens.values.filter(shouldRemove).map(\.id)
         let children = Dictionary(grouping: access.tokenParents, by: \.value)
         while let id = toRemove.popLast() {
-            guard access.tokens.removeValue(forKey: id) != nil else { continue }
-            access.tokenParents[id] = nil
-            coordination.remove(RowKey(.token, id))
-            coordination.remove(RowKey(.tokenParent, id))
+            guard access.tokens[id] != nil else { continue }
+            removeToken(id)
             toRemove += children[id, default: []].map(\.key)
         }
+    }
+
+    mutating func removeToken(_ id: String) {
+        (access.tokens[id], access.tokenParents[id]) = (nil, nil)
+        coordination.remove(RowKey(.token, id))
+        coordination.remove(RowKey(.tokenParent, id))
     }
 
     /// Increments `Access.version`, and optionally enables or disables access control.

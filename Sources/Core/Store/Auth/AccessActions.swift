@@ -171,6 +171,8 @@ package struct PutRole: AccessAction, AuthorizedAction {
         try f.hidden(&grants)
     }
 
+    package var requiredLevel: FormatLevel { grants.contains { $0.namespace != nil } ? .namespaces : .users }
+
     package var permission: RequiredPermission { RequiredPermission(.admin, .auth) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> AccessChange {
@@ -219,6 +221,8 @@ package struct CreateToken: AccessAction {
         try f.hidden(&token)
     }
 
+    package var requiredLevel: FormatLevel { token.scope?.namespace == nil ? .users : .namespaces }
+
     /// Users may create their own tokens, but a token must not create one with more permissions or a longer
     /// lifetime.
     package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
@@ -265,7 +269,7 @@ extension NewToken {
             guard Set(roles ?? inherited) == Set(inherited) else { throw denied }
             roles = inherited
         }
-        if let inherited = parent.scope, inherited.kind != nil {
+        if let inherited = parent.scope, inherited.kind != nil || inherited.namespace != nil {
             guard scope ?? inherited == inherited else { throw denied }
             scope = inherited
         }

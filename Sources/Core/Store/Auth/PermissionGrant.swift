@@ -89,6 +89,8 @@ public struct PermissionSet: OptionSet, Hashable, Sendable {
 /// Grants or denies permissions on the resources of one kind that match a name or prefix. A denial takes
 /// precedence.
 public struct Grant: Sendable, Hashable {
+    /// The namespace whose copy of the grant takes effect; nil for the store that holds the grant.
+    public private(set) var namespace: String?
     /// The resource kind, or nil for all kinds.
     public let kind: ResourceKind?
     /// The resource name or name prefix.
@@ -119,9 +121,20 @@ public struct Grant: Sendable, Hashable {
     /// All permissions on all resources.
     static let everything = Grant(PermissionSet(Permission.allCases), to: nil)
 
-    /// Parses a resource pattern such as `kv:app/*`, `locks:deploy`, `queues` or `*`. Returns nil if it is
-    /// invalid.
+    /// Parses a resource pattern such as `kv:app/*`, `locks:deploy`, `queues` or `*`, which may follow a
+    /// namespace and a slash. Returns nil if it is invalid.
     public init?(_ permissions: PermissionSet, to resource: String, isDenial: Bool = false) {
+        guard let slash = resource.prefix(while: { $0 != ":" }).firstIndex(of: "/") else {
+            self.init(permissions, local: resource, isDenial: isDenial)
+            return
+        }
+        let name = String(resource[..<slash])
+        guard Namespace.isValidName(name) else { return nil }
+        self.init(permissions, local: String(resource[slash...].dropFirst()), isDenial: isDenial)
+        namespace = name == Namespace.defaultName ? nil : name
+    }
+
+    private init?(_ permissions: PermissionSet, local resource: String, isDenial: Bool) {
         guard resource != "*" else {
             self.init(permissions, to: nil, isDenial: isDenial)
             return
@@ -142,14 +155,24 @@ public struct Grant: Sendable, Hashable {
 
     /// The resource pattern, such as `kv:app/*`.
     public var resource: String {
-        guard let kind else { return "*" }
-        if isPrefix, name.isEmpty { return kind.word }
-        return "\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
+        let prefix = namespace.map { "\($0)/" } ?? ""
+        guard let kind else { return prefix + "*" }
+        if isPrefix, name.isEmpty { return prefix + kind.word }
+        return "\(prefix)\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
     }
+
+    func moved(to namespace: String?) -> Grant {
+        var grant = self
+        grant.namespace = namespace
+        return grant
+    }
+
+    /// Returns whether the grant concerns this store's resources of a kind.
+    func covers(_ kind: ResourceKind) -> Bool { (self.kind == nil || self.kind == kind) && namespace == nil }
 
     /// Returns whether the grant applies to this permission and resource kind.
     func applies(_ permission: Permission, _ kind: ResourceKind) -> Bool {
-        guard self.kind == nil || self.kind == kind else { return false }
+        guard covers(kind) else { return false }
         // Denying `read` also denies the permissions that imply it.
         return isDenial
             ? !permissions.isDisjoint(with: permission.implied)
@@ -164,16 +187,26 @@ public struct Grant: Sendable, Hashable {
 }
 
 extension Grant: BinaryCodable {
+    /// Precedes the name of a namespace. Other grants begin with 0 or 1, which says whether a kind follows.
+    private static let namespaceTag: UInt8 = 2
+
     package func encode(into writer: inout ByteWriter) {
+        if let namespace { writer.tagged(Self.namespaceTag, namespace) }
         writer.values(kind, name, isPrefix, permissions.rawValue, isDenial)
     }
 
     package init(reading reader: inout ByteReader) throws(ByteReaderError) {
-        let (kind, name): (ResourceKind?, [UInt8]) = (try reader.next(), try reader.next())
+        var tag = try reader.byte()
+        let namespace: String? = tag == Self.namespaceTag ? try reader.string() : nil
+        if namespace != nil { tag = try reader.byte() }
+        guard tag <= 1 else { throw .malformed }
+        let kind: ResourceKind? = tag == 1 ? try ResourceKind(reading: &reader) : nil
+        let name: [UInt8] = try reader.next()
         let (isPrefix, permissions): (Bool, UInt8) = (try reader.next(), try reader.next())
         guard name.count <= Limits.keyBytes, kind != nil || name.isEmpty && isPrefix else { throw .malformed }
         self.init(
             PermissionSet(rawValue: permissions), to: kind, name: name, isPrefix: isPrefix,
             isDenial: try reader.next())
+        self.namespace = namespace
     }
 }

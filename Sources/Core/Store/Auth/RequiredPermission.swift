@@ -37,10 +37,12 @@ package struct RequiredPermission: Sendable, Equatable {
     /// Returns a requirement for the same permission and resource kind, but only on the named resource.
     func scoped(to name: String) -> RequiredPermission { RequiredPermission(permission, kind, name) }
 
-    /// Requires a permission on a resource pattern in grant syntax. Returns nil if the pattern is invalid or
-    /// `*`.
+    /// Requires a permission on a resource pattern in grant syntax. Returns nil if the pattern is invalid, is
+    /// `*`, or names a namespace.
     package init?(_ permission: Permission, resource: String) {
-        guard let pattern = Grant([], to: resource), let kind = pattern.kind else { return nil }
+        guard let pattern = Grant([], to: resource), let kind = pattern.kind, pattern.namespace == nil else {
+            return nil
+        }
         self.init(permission, kind, pattern.isPrefix ? .all(pattern.names) : .name(pattern.name))
     }
 }
@@ -291,7 +293,7 @@ extension Operation {
     /// The format level that the cluster must have agreed on before this operation is proposed.
     public var minLevel: FormatLevel {
         guard case .coordinate(.act(let action)) = self else { return .first }
-        return type(of: action.value).minLevel
+        return action.value.requiredLevel
     }
 
     /// If the operation cancels a request by idempotency key, returns a copy that looks up the key among the

@@ -142,6 +142,8 @@ public enum CoordinationRejection: Sendable, Equatable {
     case group(GroupRejection)
     /// A membership change was rejected.
     case member(MembershipRejection)
+    /// A change to a namespace, or to the nodes that host it, was rejected.
+    case namespace(NamespaceRejection)
     /// Permission was denied, or a change to users, roles or tokens was rejected.
     case access(AccessRejection)
     /// The minimum number of retained revisions exceeds the maximum.

@@ -230,6 +230,15 @@ public enum RowKind: UInt8, Sendable {
     /// Maps a task kind and deduplication id to a task. Used when a task of another kind already has the same
     /// id.
     case kindDedupe = 133
+
+    /// A namespace, keyed by name.
+    case namespace = 121
+    /// The name of a deleted namespace.
+    case deletedNamespace = 122
+    /// The highest Raft group ID ever assigned; a single row.
+    case lastGroup = 123
+    /// In a namespace, the version of the root group's access control state that it has copied; a single row.
+    case mirroredAccess = 124
 }
 
 /// The key of a row: the kind, followed by zero-terminated names and big-endian numbers.

@@ -36,29 +36,33 @@ package struct IdentifyHistory: Action {
         var advancesCounters = state.history.isPendingRestore
         if isPlanted(.restoreRepeatsNumbers) { advancesCounters = false }
         if advancesCounters {
-            state.advanceCounters(to: firstCounter(after:))
+            state.advanceCounters(byClock: clock, entropy: id.rawValue)
             state.coordination.set(RowKey(.firstRevision), state.revision)
         }
         state.setHistory(HistoryStamp(origin: state.history.origin, id: id, since: state.appliedIndex))
         return state.history
     }
+}
 
+extension Keyspace {
     /// 2026-01-01, in milliseconds since 1970.
     private static let epoch: Int64 = 1_767_225_600_000
     /// The maximum plausible time since `epoch` (142 years). Counters are derived from the clock, so a later
     /// clock reading is ignored to keep them below 2^53.
     private static let maxMilliseconds: Int64 = (1 << 52) / 1_000
 
-    /// Returns the value at which a counter resumes after a restore: the number of microseconds since
-    /// `epoch`. No cluster uses a million numbers per second on average, so this exceeds every value used
-    /// before the restore.
-    private func firstCounter(after last: UInt64) -> UInt64 {
-        if (Self.epoch..<Self.epoch + Self.maxMilliseconds).contains(clock) {
-            let microseconds = UInt64(clock - Self.epoch) * 1_000
-            if microseconds > last { return microseconds }
+    /// Advances the counters to the number of microseconds from `epoch` to `clock`. No store uses a million
+    /// numbers per second on average, so this exceeds every value that an earlier store used.
+    mutating func advanceCounters(byClock clock: Int64, entropy: UInt64) {
+        advanceCounters { last in
+            if (Self.epoch..<Self.epoch + Self.maxMilliseconds).contains(clock) {
+                let microseconds = UInt64(clock - Self.epoch) * 1_000
+                if microseconds > last { return microseconds }
+            }
+            // The clock cannot be used: either it is wrong now or it was wrong earlier. Advance the counter
+            // by a random gap instead, so that two clusters restored from the same backup use different
+            // numbers.
+            return last + Self.countersBetweenHistories + entropy % (1 << 40)
         }
-        // The clock cannot be used: either it is wrong now or it was wrong earlier. Advance the counter by a
-        // random gap instead, so that two clusters restored from the same backup use different numbers.
-        return last + Keyspace.countersBetweenHistories + id.rawValue % (1 << 40)
     }
 }

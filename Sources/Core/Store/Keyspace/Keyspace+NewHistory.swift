@@ -64,6 +64,7 @@ extension Keyspace {
 
     private mutating func dropOldClusterState() {
         dropHistory()
+        setMirroredVersion(nil)
         if isPlanted(.newClusterKeepsMembers) { return }
         clearMembers()
     }

@@ -14,6 +14,8 @@ package protocol Action: FieldCodable {
     static var endsLeases: Bool { get }
     /// The format level that the cluster must have agreed on before the action is proposed.
     static var minLevel: FormatLevel { get }
+    /// The format level that this action needs. Some values of its fields may raise it above ``minLevel``.
+    var requiredLevel: FormatLevel { get }
     /// Returns the permissions that the caller needs, or nil if no authentication is needed.
     func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]?
     /// Returns whether the action can grow the state although `consumesSpace` is false. A node that is low on
@@ -36,6 +38,7 @@ extension Action {
     package static var consumesSpace: Bool { false }
     package static var endsLeases: Bool { false }
     package static var minLevel: FormatLevel { .first }
+    package var requiredLevel: FormatLevel { Self.minLevel }
     package func usesReserve(in _: Keyspace) -> Bool { false }
     package var storedBytes: Int { CoordinationCommand.act(AnyAction(self)).estimatedRowBytes }
     package var attachedLease: String? { nil }
@@ -156,7 +159,7 @@ enum ActionTable {
     private static let families: [[any Action.Type]] = [
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
-        [IdentifyHistory.self, SetCacheBudget.self],
+        NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],
     ]
     private static let all = families.flatMap { $0 }
 

@@ -11,6 +11,8 @@ package enum MemoryCategory: String, CaseIterable, Sendable {
     case requestOutcomes = "request_outcomes"
     /// Leases, locks, barriers, groups, timers, users and all other rows.
     case coordination
+    /// The namespace replicas that the node hosts.
+    case namespaces
     // The remaining categories are not replicated.
     case entryCache = "entry_cache"
     case pendingWrites = "pending_writes"

@@ -215,6 +215,7 @@ extension CoordinationRejection {
         case .participant(let rejection): rejection.status
         case .group(let rejection): rejection.status
         case .member(let rejection): rejection.status
+        case .namespace(let rejection): rejection.status
         case .access(let rejection): rejection.status
         case .lock(let rejection):
             switch rejection {

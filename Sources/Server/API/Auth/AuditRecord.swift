@@ -63,6 +63,8 @@ public struct AuditRecord: Sendable {
     /// The authenticated principal. For a 401 response, it is the user that the request claimed to be, if
     /// that user exists. Otherwise nil.
     public var principal: Principal?
+    /// The namespace that served the request; nil for the default one.
+    public var namespace: String?
     /// The name in the client's TLS certificate.
     public var certificate: String?
     /// The client's address.
@@ -189,6 +191,7 @@ extension HTTPAPI {
         if let name = record.certificate { json.field("certificate", name) }
         json.field("address", record.address)
         json.field("method", request.method.name.description)
+        if let namespace = record.namespace { json.field("namespace", namespace) }
         json.field("route", request.route?.entry.pattern)
         if let name = name(in: request) { json.bytesField("name", name) }
         writeParameters(of: request, to: &json)

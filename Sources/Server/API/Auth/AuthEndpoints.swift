@@ -91,7 +91,8 @@ extension RouteEntry {
                 }
                 guard let required = RequiredPermission(permission, resource: resource) else {
                     throw request.parameters.invalid(
-                        .resource, Array(resource.utf8), "must look like \(AuthRequestBody.resourceExamples)")
+                        .resource, Array(resource.utf8),
+                        "must look like \(AuthRequestBody.resourceExamples), without a namespace")
                 }
                 return .lookup { keyspace, _ in .json { $0.field("allowed", keyspace.allowsReader(required)) }
                 }

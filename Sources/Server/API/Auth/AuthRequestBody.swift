@@ -141,7 +141,10 @@ struct AuthRequestBody {
         }
         guard let resource = json["resource"]?.string,
             let grant = Grant(PermissionSet(permissions), to: resource, isDenial: isDenial)
-        else { throw Problem.invalid(path + ".resource", "must look like \(Self.resourceExamples)") }
+        else {
+            throw Problem.invalid(
+                path + ".resource", "must look like \(Self.resourceExamples), optionally after NAMESPACE/")
+        }
         return grant
     }
 }

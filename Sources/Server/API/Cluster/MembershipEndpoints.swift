@@ -218,6 +218,9 @@ extension RouteEntry {
             do throws(MembershipRejection) { try change.change(&proposed) } catch {
                 return .rejected(.member(error))
             }
+            if let rejection = keyspace.namespaceRejection(ofMembers: proposed) {
+                return .rejected(.namespace(rejection))
+            }
             func voters(_ list: ClusterMembers) -> [NodeID] {
                 list.active.filter { $0.role == .voter }.map(\.id)
             }

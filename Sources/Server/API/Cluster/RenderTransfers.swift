@@ -19,8 +19,10 @@ extension HTTPAPI {
                 json.endObject()
             }
         case .unknownMember(let name):
+            let subject =
+                settings.pathPrefix == nil ? "there is no member" : "the namespace has no replica on"
             return problem(
-                .memberNotFound, detail: "there is no member '\(readable(name.utf8))'", traits: plan.traits,
+                .memberNotFound, detail: "\(subject) '\(readable(name.utf8))'", traits: plan.traits,
                 context: context)
         case .rejected(let reason):
             return problem(.transferRefused, detail: reason, traits: plan.traits, context: context)

@@ -42,6 +42,21 @@ extension Help {
             """
         ),
         (
+            "namespaces",
+            """
+            curl -X PUT $P/ns/orders                          a separate store, with its own Raft group
+            curl --location-trusted -X PUT $P/ns/orders/kv/cart/7 -d full      any route for data works there
+            curl "$P/ns?pretty"                               the namespaces and their nodes
+            curl -X PATCH $P/ns/orders --json '{"replicas":3}'                 or "nodes", to move it
+            curl -X DELETE "$P/ns/orders?confirm=orders"      delete it with all of its data
+
+            Namespaces on different nodes add up in memory and throughput. A node without a replica redirects
+            with 307. There are no transactions or watches across namespaces. A grant names its namespace, as
+            in orders/kv:cart/*. Commands take --ns or PARLEY_NS.
+
+            """
+        ),
+        (
             "metrics",
             """
             curl $P/metrics                           this node's metrics in Prometheus format

@@ -33,6 +33,7 @@ extension Help {
         "faults": "admin=cluster write,read=kv:parley-drill/*",
         "backups": "read,admin=cluster",
         "membership": "read=cluster",
+        "namespaces": "admin=cluster write=orders/kv",
         "metrics": "read=cluster",
         "trouble": "read=cluster write=kv:probe write=kv:tmp/* read=kv",
     ]

@@ -189,7 +189,9 @@ extension HTTPAPI {
         json.field("title", entry.title)
         json.field("status", entry.status)
         json.field("detail", problem.detail)
-        if let requestID = context?.requestID { json.field("instance", "/requests/\(requestID)") }
+        if let requestID = context?.requestID {
+            json.field("instance", "\(settings.pathPrefix ?? "")/requests/\(requestID)")
+        }
         json.field("applied", entry.applied.rawValue)
         json.field("retry", entry.retry.rawValue)
         for (name, value) in problem.members {

@@ -29,6 +29,15 @@ extension ProblemCode {
             cause: "The leader could not confirm in time that a majority of the voters still follows it.",
             remedy: "Try again, or read with consistency=stale.", example: "curl $P/kv/a"),
         entry(
+            .namespaceUnavailable, "namespace_unavailable", 503, "Namespace unavailable", retry: .safe,
+            cause:
+                """
+                The namespace is still being created, its replica on this node does not work, or it has no \
+                quorum to adopt a change of users or permissions.
+                """,
+            remedy: "Try again. If it persists, GET /ns/NAME and parley doctor show the cause.",
+            example: "curl $P/ns/orders/kv/a"),
+        entry(
             .tooStale, "too_stale", 503, "Too stale", retry: .safe,
             cause:
                 """

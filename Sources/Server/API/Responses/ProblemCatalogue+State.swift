@@ -71,7 +71,7 @@ extension ProblemCode {
             cause:
                 """
                 After this membership change, too few voters would be reachable to form a quorum, so writes \
-                would stop.
+                would stop, in the cluster or in one of its namespaces.
                 """,
             remedy: "Start the unreachable members, or add new ones first. If a majority is permanently "
                 + "lost, see parley recover.",

@@ -223,6 +223,11 @@ extension ProblemCode {
             cause: "No member of the cluster has that name.", remedy: "List the members with /members.",
             example: "curl $P/members/nobody"),
         entry(
+            .namespaceNotFound, "namespace_not_found", 404, "Namespace not found",
+            cause: "No namespace has that name. It was never created, or has been deleted.",
+            remedy: "List the namespaces with /ns, or create one with PUT /ns/NAME.",
+            example: "curl $P/ns/nowhere/kv/a"),
+        entry(
             .faultNotFound, "fault_not_found", 404, "Fault not found",
             cause:
                 """

@@ -67,6 +67,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case noLeaderElected
     /// There is no such member.
     case memberNotFound
+    /// There is no such namespace.
+    case namespaceNotFound
     /// There is no such active fault.
     case faultNotFound
     /// This node has no such snapshot.
@@ -186,6 +188,8 @@ public enum ProblemCode: UInt8, Sendable, CaseIterable {
     case noLeader
     /// A majority did not respond.
     case noQuorum
+    /// No replica of the namespace can serve the request yet.
+    case namespaceUnavailable
     /// The replica is staler than the request allows.
     case tooStale
     /// The node is stopping.

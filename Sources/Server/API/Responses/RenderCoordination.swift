@@ -17,6 +17,7 @@ extension HTTPAPI {
         case .participant(let rejection): problem(rejection)
         case .group(let rejection): problem(rejection)
         case .member(let rejection): problem(rejection)
+        case .namespace(let rejection): problem(rejection)
         case .access(let rejection): problem(rejection)
         case .historyBounds(let minimum, let maximum):
             Problem(.invalid, "min_revisions (\(minimum)) would be more than max_revisions (\(maximum))")

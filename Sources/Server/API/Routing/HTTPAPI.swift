@@ -28,6 +28,8 @@ public struct HTTPAPI: Sendable {
         public var memberNames: [String] = []
         /// The algorithms that the node runs, for `GET /spec`.
         public var algorithms: [AlgorithmSpecification] = []
+        /// The path under which the API is served, such as `/ns/orders`; nil in the default namespace.
+        public var pathPrefix: String?
         /// The size and time limits.
         public var limits = Limits()
 

@@ -40,6 +40,8 @@ public enum Parameter: String, Sendable, CaseIterable {
     case partitions, strategy, revocation, partition
     // Users
     case enabled, action, resource, user
+    // Namespaces
+    case confirm
     // Presentation
     case explain, pretty
 

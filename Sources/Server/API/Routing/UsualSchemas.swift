@@ -58,7 +58,7 @@ extension Parameter {
         case .prefix, .start, .end, .cursor, .fence, .lease, .from, .to, .id, .upto, .topic, .algorithm,
             .subject, .exclude, .node, .kind, .kinds, .labels, .user:
             .init(.anyText)
-        case .resource: .init(.anyText, .required)
+        case .resource, .confirm: .init(.anyText, .required)
         case .minRevision, .after, .since: .init(.revision)
         case .rev, .ifRevision, .revision: .init(.positive)
         case .at: .init(.instant)

@@ -37,6 +37,14 @@ groups:
           summary: "{{ $labels.instance }} has had no leader for a minute."
           impact: Writes through this node fail, and it serves only stale reads.
           action: "Check each node: curl $P/readyz?verbose. See /help/trouble."
+      - alert: ParleyNamespaceUnhealthy
+        expr: parley_namespace_replicas_unhealthy > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A namespace replica on {{ $labels.instance }} has no leader or does not work."
+          impact: Requests to that namespace fail if its other replicas have no quorum.
+          action: Run parley doctor, which names the namespace and the cause.
       - alert: ParleyOutOfService
         expr: parley_out_of_service == 1
         for: 1m
@@ -300,6 +308,14 @@ groups:
           summary: "Scheduled backups on {{ $labels.instance }} are failing or overdue."
           impact: None. If all nodes are lost, so are all writes since the last backup.
           action: The node's log gives the reason. Check the --backup-to destination.
+      - alert: ParleyNamespaceBackupFailed
+        expr: parley_namespace_backups_failed > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Scheduled backups of a namespace on {{ $labels.instance }} are failing or overdue."
+          impact: None. If all of its nodes are lost, so are all writes since its last backup.
+          action: Run parley doctor, which names the namespace's destination and the reason.
       - alert: ParleyCertificateEnds
         expr: >
           (parley_certificate_end_timestamp_seconds > 0) - time() < 14 * 86400

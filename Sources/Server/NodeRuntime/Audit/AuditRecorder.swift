@@ -27,9 +27,11 @@ final class AuditRecorder: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
+        scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
+        // The root replica writes the audit trail, which all replicas share.
+        guard environment.isRoot else { return }
         scheduler.on(.admission) { [self] in if gate.hasRejections { recordEarlyRejections() } }
         scheduler.on(.idle) { [self] in flush() }
-        scheduler.onRequestClosed { [self] in recordDisconnect(of: $0) }
     }
 
     func recordResponse(to request: InFlightRequest, _ response: borrowing Response) {
@@ -69,6 +71,7 @@ final class AuditRecorder: LoopComponent {
     private func makeRecord(of request: AuditedRequest, from connectionInfo: ConnectionInfo) -> AuditRecord {
         var record = AuditRecord(request)
         (record.time, record.address) = (wall, connectionInfo.address)
+        if !environment.isRoot { record.namespace = configuration.namespace }
         record.certificate = connectionInfo.certificate?.name
         return record
     }

@@ -20,6 +20,17 @@ struct PendingAuthorization {
     let route: RouteIndex
 }
 
+/// The source of a namespace's copy of users and permissions.
+protocol AccessAuthority: AnyObject {
+    /// Calls `completion` once the copy has every change that was committed before the call, or after a
+    /// timeout.
+    func catchUp(then completion: @escaping () -> Void)
+    func isVerified(_ password: Redacted, of user: String) -> Bool
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (Problem?) -> Void)
+}
+
 /// Authenticates requests and checks their permissions. The permissions of a write are checked again when it
 /// is applied.
 final class Authenticator: EnvironmentAccess {
@@ -37,6 +48,8 @@ final class Authenticator: EnvironmentAccess {
     private let rateLimits: RateLimitEnforcer
     /// Continues a request that was authorized after a delay.
     var onAuthorized: (PendingAuthorization, RequestHandle) -> Void = { _, _ in }
+    /// Nil in the root replica, whose users and permissions are no copy.
+    var authority: (any AccessAuthority)?
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport,
@@ -108,8 +121,7 @@ final class Authenticator: EnvironmentAccess {
             if core.node.replica.keyspace.access.users[user] != nil {
                 inFlight.record(Principal(user: user), on: handle)
             }
-            let storedHash = core.node.replica.keyspace.access.users[user]?.password
-            guard callers.passwords.isVerified(user, password, storedHash, at: now) else {
+            guard isVerified(password, of: user) else {
                 if isFresh {
                     verifyPassword(password, of: user, pending, on: handle)
                 } else {
@@ -130,6 +142,9 @@ final class Authenticator: EnvironmentAccess {
             principal, in: core.node.replica.keyspace.access, at: permissions.authTime)
         if let rejection = known.authorizer.rejection(of: required) {
             var problem = HTTPAPI.problem(rejection)
+            if let namespace = configuration.namespace, case .denied = rejection {
+                problem.detail += " in the namespace '\(namespace)'"
+            }
             if principal.token != nil, case .denied = rejection,
                 permissions.authorizer(Principal(user: principal.user)).rejection(of: required) == nil
             {
@@ -189,7 +204,10 @@ final class Authenticator: EnvironmentAccess {
 
     private func retryAfterReadIndex(_ pending: PendingAuthorization, _ handle: RequestHandle) {
         let token = core.pending.insert(.authorizing(handle, pending))
-        core.step(.read(token: token, deadline: now + .seconds(5)))
+        guard let authority else { return core.step(.read(token: token, deadline: now + .seconds(5))) }
+        authority.catchUp { [weak self] in
+            if let self { core.step(.read(token: token, deadline: now + .seconds(5))) }
+        }
     }
 
     /// Authorizes a request again after the node has tried to catch up with the leader. If catching up
@@ -206,34 +224,87 @@ final class Authenticator: EnvironmentAccess {
 
     private static func unauthenticated(_ reason: String) -> Problem { Problem(.unauthenticated, reason) }
 
+    private static let wrongPassword = unauthenticated("there is no such user, or the password is wrong")
+
+    /// Whether a user's password was recently verified.
+    func isVerified(_ password: Redacted, of user: String) -> Bool {
+        if let authority { return authority.isVerified(password, of: user) }
+        let storedHash = core.node.replica.keyspace.access.users[user]?.password
+        return callers.passwords.isVerified(user, password, storedHash, at: now)
+    }
+
     /// Starts a password check. The request resumes when it finishes.
     private func verifyPassword(
         _ password: Redacted, of user: String, _ pending: PendingAuthorization, on handle: RequestHandle
     ) {
-        let storedHash = core.node.replica.keyspace.access.users[user]?.password
+        let address = transport.connectionInfo(of: handle).address
         let ticket = core.pending.insert(.authorizing(handle, pending))
-        let attempt = callers.passwords.beginAttempt(
-            user, password, storedHash, from: transport.connectionInfo(of: handle).address, ticket: ticket,
-            at: now)
-        let decoy = callers.passwords.decoy
-        switch attempt {
-        case .inProgress, .verified: return
-        case .rateLimited: break
-        case .new:
-            let known = storedHash.flatMap { PasswordHash(String(decoding: $0.bytes, as: UTF8.self)) }
-            let job = PasswordJob(ticket: ticket, password: password, storedHash: known ?? decoy)
-            if passwordQueue.post(job) { return }
-            _ = callers.passwords.finishCheck(ticket, isCorrect: false, at: now)
+        if let authority {
+            return authority.verify(password, of: user, from: address) { [weak self] in
+                self?.finishPasswordCheck(ticket, $0)
+            }
+        }
+        if let problem = startPasswordCheck(password, of: user, from: address, ticket: ticket) {
+            finishPasswordCheck(ticket, problem)
+        }
+    }
+
+    /// Checks a password for a request that this replica does not handle.
+    func verify(
+        _ password: Redacted, of user: String, from address: String,
+        then completion: @escaping (Problem?) -> Void
+    ) {
+        if isVerified(password, of: user) { return completion(nil) }
+        let ticket = core.pending.insert(
+            .continuation { completion($0.map { $0 == .unauthenticated ? Self.wrongPassword : Problem($0) }) }
+        )
+        guard let problem = startPasswordCheck(password, of: user, from: address, ticket: ticket) else {
+            return
         }
         _ = core.pending.remove(ticket)
-        let detail =
-            attempt == .rateLimited
-            ? """
-            \(PasswordCache.maxFailures) wrong passwords were sent for this user within a minute; try \
-            again later
-            """
-            : "too many passwords are being checked"
-        responder.reject(handle, .rateLimited, responder.api.traits(of: pending.request), detail: detail)
+        completion(problem)
+    }
+
+    /// Returns the error if the check can't start.
+    private func startPasswordCheck(
+        _ password: Redacted, of user: String, from address: String, ticket: UInt64
+    ) -> Problem? {
+        let storedHash = core.node.replica.keyspace.access.users[user]?.password
+        switch callers.passwords.beginAttempt(
+            user, password, storedHash, from: address, ticket: ticket, at: now)
+        {
+        case .inProgress, .verified: return nil
+        case .rateLimited:
+            return Problem(
+                .rateLimited,
+                "\(PasswordCache.maxFailures) wrong passwords were sent for this user within a minute; try "
+                    + "again later")
+        case .new:
+            let known = storedHash.flatMap { PasswordHash(String(decoding: $0.bytes, as: UTF8.self)) }
+            let job = PasswordJob(
+                ticket: ticket, password: password, storedHash: known ?? callers.passwords.decoy)
+            if passwordQueue.post(job) { return nil }
+            _ = callers.passwords.finishCheck(ticket, isCorrect: false, at: now)
+            return Problem(.rateLimited, "too many passwords are being checked")
+        }
+    }
+
+    private func finishPasswordCheck(_ ticket: UInt64, _ problem: Problem?) {
+        guard case .authorizing(let handle, let pending) = core.pending.remove(ticket) else { return }
+        resume(pending, on: handle, afterPasswordCheck: problem)
+    }
+
+    private func resume(
+        _ pending: PendingAuthorization, on handle: RequestHandle, afterPasswordCheck problem: Problem?
+    ) {
+        guard transport.isWaiting(handle) else { return }
+        guard let problem else { return retry(pending, on: handle) }
+        if problem.code == .unauthenticated {
+            _ = deny(pending, problem, on: handle)
+        } else {
+            responder.reject(
+                handle, problem.code, responder.api.traits(of: pending.request), detail: problem.detail)
+        }
     }
 
     /// Handles the result of hashing a password.
@@ -243,13 +314,8 @@ final class Authenticator: EnvironmentAccess {
         for ticket in tickets.isEmpty ? [result.ticket] : tickets {
             switch core.pending.remove(ticket) {
             case .authorizing(let handle, let pending):
-                guard transport.isWaiting(handle) else { continue }
-                if result.succeeded {
-                    retry(pending, on: handle)
-                } else {
-                    let problem = Self.unauthenticated("there is no such user, or the password is wrong")
-                    _ = deny(pending, problem, on: handle)
-                }
+                resume(pending, on: handle, afterPasswordCheck: result.succeeded ? nil : Self.wrongPassword)
+            case .continuation(let resume): resume(result.succeeded ? nil : .unauthenticated)
             case .secret(let handle, let plan):
                 guard transport.isWaiting(handle) else { continue }
                 guard let hash = result.hash else {
@@ -289,8 +355,7 @@ final class Authenticator: EnvironmentAccess {
             else { return nil }
             return Principal(user: token.user, token: id)
         case .password(let user, let password):
-            let isValid = callers.passwords.isVerified(user, password, access.users[user]?.password, at: now)
-            return isValid ? Principal(user: user) : nil
+            return isVerified(password, of: user) ? Principal(user: user) : nil
         }
     }
 

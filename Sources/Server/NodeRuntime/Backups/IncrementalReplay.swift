@@ -6,13 +6,16 @@ import Store
 extension LoadedBackup {
     /// Applies the entries committed after the backup at `path`, up to `instant`. The incremental files are
     /// in `directory`, or else beside the backup.
-    mutating func rollForward(to instant: WallTime, from path: String, in directory: String?) throws {
+    mutating func rollForward(
+        to instant: WallTime, from path: String, in directory: String?, assumesIdle: Bool
+    ) throws {
         let nameStart = path.lastIndex(of: "/").map(path.index(after:)) ?? path.startIndex
         let beside = nameStart == path.startIndex ? "." : String(path[..<nameStart])
         var replay = IncrementalReplay(
             after: header, of: keyspace.historyID, named: BackupFileName(String(path[nameStart...])),
             in: directory ?? beside,
             until: instant)
+        replay.assumesIdle = assumesIdle
         try replay.run(on: &keyspace)
         (summary.revision, summary.time, summary.keys) = (
             keyspace.revision, keyspace.lastTime, keyspace.count
@@ -34,6 +37,9 @@ struct IncrementalReplay {
     /// A file that ends this many milliseconds before the backup's last change can't follow it, even allowing
     /// for clock skew.
     private static let clockSkew: Int64 = 5_000
+
+    /// Whether files that end before the restore time mean that nothing was written after them.
+    var assumesIdle = false
 
     private let base: BaseID
     private let cluster: ClusterID
@@ -84,12 +90,15 @@ struct IncrementalReplay {
             throw StartError.failure(
                 "\(file.text) is damaged or unreadable; the files before it end at \(completeUntil.rfc3339)")
         }
+        if assumesIdle, pending.isEmpty, !damaged.contains(where: { $0.last >= next }) { return }
         var text =
             """
             the backup and its incremental files end at \(completeUntil.rfc3339): use a later backup, or \
             more incremental files
             """
-        if pending.isEmpty { text += "; if nothing was written since, pass that time to --at" }
+        if pending.isEmpty, !assumesIdle {
+            text += "; if nothing was written since, pass that time to --at, or add --assume-idle"
+        }
         if !pending.isEmpty {
             text += "; among the incremental files, the file with entry \(next) is missing"
         }

@@ -22,6 +22,11 @@ public struct RecoveredDirectory: Sendable {
     /// The cluster's ID.
     public let cluster: ClusterID
 
+    /// The namespaces that the state lists, each with the number of its Raft group.
+    public var namespaces: [(name: String, group: UInt64)] {
+        keyspace.namespaces().filter(\.isReady).map { ($0.name, $0.group.rawValue) }
+    }
+
     private let keyspace: Keyspace
     let evidence: RecoveryEvidence
 

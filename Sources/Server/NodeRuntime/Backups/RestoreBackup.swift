@@ -17,6 +17,10 @@ public struct BackupSummary: Sendable {
     public internal(set) var time: WallTime
     /// The number of keys.
     public internal(set) var keys: Int
+    /// The other namespaces that were verified or restored, and the number of keys in each.
+    public internal(set) var namespaces: [(name: String, keys: Int)] = []
+    /// The namespaces that the backup lists, but whose data is in other files.
+    public internal(set) var absentNamespaces: [String] = []
 }
 
 /// Receives progress: the phase, the bytes processed, and the total if it is known.
@@ -25,59 +29,127 @@ public typealias BackupProgressHandler = (_ work: String, _ bytes: Int, _ total:
 /// Reads a whole backup and verifies its checksums and counts.
 public func verifyBackup(
     _ path: String, progress: BackupProgressHandler = { _, _, _ in }
-) throws(StartError) -> BackupSummary { try loadBackup(path, progress).summary }
+) throws(StartError) -> BackupSummary {
+    var reader = try BackupReader(path)
+    let root = try reader.first(progress)
+    var summary = root.summary
+    summary.absentNamespaces = root.keyspace.namespaces().filter(\.isReady).map(\.name)
+    while let (name, backup) = try reader.next(progress) {
+        summary.namespaces.append((name, backup.summary.keys))
+        summary.absentNamespaces.removeAll { $0 == name }
+    }
+    return summary
+}
 
 /// Creates the data directory of a member of a new cluster from a backup. If `time` (RFC 3339) is given, the
-/// keys are restored as of that time.
+/// keys are restored as of that time. `assumesIdle` accepts incremental files that end before it.
 public func restoreBackup(
     _ path: String, into configuration: NodeConfiguration, at time: String? = nil,
-    changes: String? = nil, progress: BackupProgressHandler = { _, _, _ in }
+    changes: String? = nil, assumesIdle: Bool = false,
+    namespaces choices: NamespaceBackups = NamespaceBackups(),
+    progress: BackupProgressHandler = { _, _, _ in }
 ) throws(StartError) -> BackupSummary {
     let instant = time.flatMap { parseTimestamp(Array($0.utf8)) }
     if let time, instant == nil {
         throw .usage("--at \"\(time)\" is not a time such as 2026-11-22T10:00:00Z")
     }
     let memberList = try MemberList(configuration)
-    var backup = try loadBackup(path, progress)
+    var reader = try BackupReader(path)
+    var backup = try reader.first(progress)
     guard memberList.members.count == 1 || backup.header.cluster != memberList.cluster else {
         throw .usage(
             "the backup is from a cluster with the same name and members, so a node with old data "
                 + "would mistake the new cluster for the old one: choose another --cluster-name, here and "
                 + "for parley serve")
     }
-    if let instant, instant > backup.summary.time {
-        do { try backup.rollForward(to: instant, from: path, in: changes) } catch let error as StartError {
-            throw error
-        } catch { throw .failure("\(error)") }
-    } else if let instant {
-        try backup.rewindKeys(to: instant)
+    let point = instant.map { RestorePoint(time: $0, assumesIdle: assumesIdle) }
+    try backup.move(to: point, from: path, changes: changes, completeUntil: reader.archivedAt)
+    var namespaces = try NamespaceRestore(&backup, choices, configuration, memberList)
+    let hasNamespaces = !namespaces.names.isEmpty
+    if hasNamespaces { try namespaces.checkDirectory() }
+    var summary = backup.summary
+    func restore(_ name: String, _ part: consuming LoadedBackup, file: String, until: WallTime?)
+        throws(StartError)
+    {
+        part.isNamespace = true
+        do throws(StartError) {
+            try part.move(
+                to: point, from: file, changes: changes.map { "\($0)/ns-\(name)" }, completeUntil: until)
+        } catch { throw .failure("namespace \(name): \(error.message)") }
+        summary.namespaces.append((name, part.summary.keys))
+        try namespaces.restore(name, from: part, progress)
     }
-    backup.keyspace.beginNewHistory(maxLevel: configuration.maxFormatLevel)
-    let settings = RestoreSettings(
-        dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: memberList.cluster,
-        voters: memberList.members.map(\.id), options: Raft.Options(id: memberList.localID))
-    do throws(RestoreError) {
-        try seedDataDirectory(
-            settings, with: backup.keyspace,
-            at: backup.position, members: Configuration(voters: settings.voters),
-            diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
-        ) { progress("written", $0, nil) }
+    do throws(StartError) {
+        for (name, file) in choices.files.sorted(by: { $0.key < $1.key }) where namespaces.needs(name) {
+            try restore(name, try loadBackup(file, progress), file: file, until: nil)
+        }
+        while let (name, part) = try reader.next(progress) {
+            if namespaces.needs(name) { try restore(name, part, file: path, until: reader.archivedAt) }
+        }
+        try namespaces.checkComplete()
+        // The root replica comes last, so that a node never starts from half a restore.
+        let settings = RestoreSettings(
+            configuration, cluster: memberList.cluster, localID: memberList.localID,
+            voters: memberList.members.map(\.id))
+        try backup.seed(settings, maxLevel: configuration.maxFormatLevel, progress)
     } catch {
-        throw .failure(error.description)
+        if hasNamespaces { namespaces.discard() }
+        throw error
     }
-    return backup.summary
+    return summary
+}
+
+/// The target of a point-in-time restore.
+struct RestorePoint {
+    let time: WallTime
+    let assumesIdle: Bool
 }
 
 struct LoadedBackup {
     var keyspace: Keyspace
     let header: CheckpointHeader
     var summary: BackupSummary
+    /// Whether the state is restored as a namespace, not as a cluster's root group.
+    var isNamespace = false
 
     /// The last log entry that the backup includes.
     var position: LogPosition { LogPosition(index: keyspace.appliedIndex, term: keyspace.appliedTerm) }
 
-    mutating func rewindKeys(to instant: WallTime) throws(StartError) {
-        guard keyspace.revision(notAfter: instant) != Revision(1) || keyspace.revision == Revision(1) else {
+    /// Moves the state to `point`, if one is given. Up to `completeUntil`, no later changes exist.
+    mutating func move(
+        to point: RestorePoint?, from path: String, changes: String?, completeUntil: WallTime?
+    ) throws(StartError) {
+        guard let point else { return }
+        let instant = point.time
+        guard instant > summary.time else { return try rewindKeys(to: instant) }
+        if let completeUntil, instant <= completeUntil { return }
+        do { try rollForward(to: instant, from: path, in: changes, assumesIdle: point.assumesIdle) } catch {
+            throw error as? StartError ?? .failure("\(error)")
+        }
+    }
+
+    /// Writes the state to a new data directory, as the start of a new history.
+    mutating func seed(
+        _ settings: RestoreSettings, maxLevel: FormatLevel, _ progress: BackupProgressHandler
+    ) throws(StartError) {
+        keyspace.beginNewHistory(maxLevel: maxLevel)
+        do throws(RestoreError) {
+            try seedDataDirectory(
+                settings, with: keyspace, at: position, members: Configuration(voters: settings.voters),
+                diskNumber: Entropy.seed(), salt: UInt32(truncatingIfNeeded: Entropy.seed()), on: PosixDisk()
+            ) { progress("written", $0, nil) }
+        } catch {
+            throw .failure(error.description)
+        }
+    }
+
+    private mutating func rewindKeys(to instant: WallTime) throws(StartError) {
+        // An empty store is a likely mistake only if it is the cluster's only one.
+        let isAlone = keyspace.lastGroupID == .first && !isNamespace
+        guard
+            !isAlone || keyspace.revision(notAfter: instant) != Revision(1)
+                || keyspace.revision == Revision(1)
+        else {
             throw .failure(
                 "no key had been written by \(instant.rfc3339): the restored cluster would be empty")
         }
@@ -90,37 +162,11 @@ struct LoadedBackup {
     }
 }
 
+/// Reads a file that holds one store's snapshot.
 func loadBackup(_ path: String, _ progress: BackupProgressHandler) throws(StartError) -> LoadedBackup {
-    do {
-        let input = try BackupInput(path)
-        var (reader, offset) = (Store.CheckpointReader(), 0)
-        while true {
-            progress("read", offset, input.size)
-            let chunk = try input.read(upTo: 1 << 20)
-            if chunk.isEmpty { break }
-            try reader.receive(chunk)
-            offset += chunk.count
-        }
-        let keyspace = try reader.finish()
-        guard let header = reader.header else { throw CheckpointError.truncated }
-        return LoadedBackup(
-            keyspace: keyspace, header: header,
-            summary: BackupSummary(
-                bytes: offset, revision: header.revision, time: header.lastTime, keys: keyspace.count))
-    } catch let error as CheckpointError {
-        throw .failure("\(path) is not a valid backup: \(describe(error))")
-    } catch  where (try? Files.list(path)) != nil {
-        throw .failure("\(path) is a directory: name one of the .parley files in it")
-    } catch {
-        throw .failure("can't read the backup: \(error)")
+    var reader = try BackupReader(path)
+    guard reader.archivedAt == nil else {
+        throw .usage("\(path) is an archive of several namespaces: extract one with tar")
     }
-}
-
-private func describe(_ error: CheckpointError) -> String {
-    switch error {
-    case .notACheckpoint: "it has no backup header"
-    case .unknownVersion(let version): "it was written by a later release (format \(version))"
-    case .truncated: "it is truncated"
-    case .corrupt(let offset, let reason): "the block at byte \(offset) is damaged (\(reason))"
-    }
+    return try reader.first(progress)
 }

@@ -15,6 +15,11 @@ final class S3BucketSettings: Sendable {
         credentials = try S3CredentialSource(variables: variables)
         caBundle = variables("AWS_CA_BUNDLE")
     }
+
+    init(_ parent: S3BucketSettings, subdirectory: String) {
+        location = parent.location.appending(subdirectory)
+        (credentials, caBundle) = (parent.credentials, parent.caBundle)
+    }
 }
 
 /// A key prefix in a bucket. A small file takes one request; a larger one is streamed as a multipart upload.

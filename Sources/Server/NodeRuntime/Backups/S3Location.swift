@@ -15,7 +15,7 @@ struct S3Location: Equatable, Sendable {
         let prefix: String
     }
 
-    let address: Address
+    private(set) var address: Address
     /// The other way to split the URL, if it is unclear whether the bucket name is in the host or in the
     /// path. Object URLs are the same either way, but listing URLs differ.
     private(set) var alternative: Address?
@@ -54,6 +54,16 @@ struct S3Location: Equatable, Sendable {
             guard service != 0 else { throw SplitURL.malformed }
             address = virtual
         }
+    }
+
+    /// Returns the location of a subdirectory, whose name must need no percent-encoding.
+    func appending(_ subdirectory: String) -> S3Location {
+        func extended(_ address: Address) -> Address {
+            Address(bucketURL: address.bucketURL, prefix: "\(address.prefix)\(subdirectory)/")
+        }
+        var location = self
+        (location.address, location.alternative) = (extended(address), alternative.map(extended))
+        return location
     }
 
     /// The URL of a file under the prefix.

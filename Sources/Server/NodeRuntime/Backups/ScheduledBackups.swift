@@ -12,9 +12,9 @@ import Telemetry
 /// The settings for a node's scheduled backups.
 public struct ScheduledBackups: Sendable {
     /// The directory or URL, as the operator gave it.
-    let destination: String
+    private(set) var destination: String
     /// The S3 bucket's settings; nil if the destination is a directory.
-    private let bucket: S3BucketSettings?
+    private var bucket: S3BucketSettings?
     /// The time between full backups.
     let interval: Instant.TimeAmount
     let retention: BackupRetention
@@ -40,6 +40,14 @@ public struct ScheduledBackups: Sendable {
             // The message omits the URL, which may contain a password.
             throw .usage("--backup-to: \(error)")
         }
+    }
+
+    /// Returns the same settings for a subdirectory of the destination.
+    func inSubdirectory(_ name: String) -> ScheduledBackups {
+        var settings = self
+        settings.destination += destination.hasSuffix("/") ? name : "/\(name)"
+        settings.bucket = bucket.map { S3BucketSettings($0, subdirectory: name) }
+        return settings
     }
 
     /// The time between incremental files: one sixtieth of the backup interval, but at least one second.

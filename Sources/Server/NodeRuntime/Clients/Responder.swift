@@ -27,6 +27,8 @@ final class Responder: LoopComponent {
     private(set) var api: any ClientAPI
     /// Renders the resources that only the native API has.
     private(set) var nativeAPI: HTTPAPI
+    /// The path under which a namespace is served.
+    private let pathPrefix: String?
     /// Runs the close hooks of all components.
     private var onClosed: (RequestHandle) -> Void = { _ in }
 
@@ -49,6 +51,7 @@ final class Responder: LoopComponent {
         self.auditor = auditor
         self.nativeAPI = nativeAPI
         api = nativeAPI
+        pathPrefix = nativeAPI.settings.pathPrefix
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -73,8 +76,10 @@ final class Responder: LoopComponent {
         auditor.recordResponse(to: request, response)
     }
 
-    /// Adds the trace and clock headers that the request asked for to its response.
+    /// Adds the trace and clock headers that the request asked for to its response, and makes its links stay
+    /// in the namespace.
     func addHeaders(to response: inout Response, for handle: RequestHandle) {
+        if let pathPrefix { response.prefixLinks(with: pathPrefix) }
         if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: nativeAPI) }
         if let time = clocks.takeResponseTime(for: handle) { nativeAPI.add(time, to: &response) }
     }
@@ -112,7 +117,7 @@ final class Responder: LoopComponent {
         if core.node.isRemoved {
             reject(
                 handle, .noLeader, traits,
-                detail: "this node \(PeerValidator.removalMessage): ask another one")
+                detail: environment.removalDetail)
             return false
         }
         guard routing != .forward, core.node.replica.raft.role != .leader else { return true }

@@ -4,6 +4,7 @@ import PeerTransport
 struct ClusterComponents {
     let peerAuth: PeerAuthenticator
     let peerConnections: PeerConnections
+    let locator: any PeerLocator
     let membership: MembershipManager
     let snapshots: SnapshotTransfer
     let discovery: DiscoveryHandler
@@ -13,7 +14,8 @@ struct ClusterComponents {
 
     init(
         services: RequestServices, network: NetworkComponents, replica: HostedReplica, auth: AuthComponents,
-        operations: OperationsComponents, process: ProcessResources
+        operations: OperationsComponents, process: ProcessResources,
+        locator replicaLocator: (any PeerLocator)?
     ) {
         peerAuth = PeerAuthenticator(
             environment: services.environment, core: services.core, gate: process.gate,
@@ -22,14 +24,19 @@ struct ClusterComponents {
         peerConnections = PeerConnections(
             environment: services.environment, core: services.core, http: process.http,
             injector: network.injector, formatLevels: network.formatLevels)
+        locator =
+            replicaLocator
+            ?? NodeLocator(
+                environment: services.environment, datagrams: process.datagrams,
+                peerChannel: process.peerChannel, serverSecrets: process.serverSecrets, peerAuth: peerAuth,
+                resolver: process.resolver)
         membership = MembershipManager(
-            environment: services.environment, core: services.core, datagrams: process.datagrams,
-            peerChannel: process.peerChannel, serverSecrets: process.serverSecrets,
+            environment: services.environment, core: services.core, peerChannel: process.peerChannel,
             responder: services.responder, submitter: services.submitter, formatLevels: network.formatLevels,
-            peerAuth: peerAuth, peerConnections: peerConnections, resolver: process.resolver)
+            peerConnections: peerConnections, locator: locator)
         snapshots = SnapshotTransfer(
             environment: services.environment, core: services.core, transport: services.transport,
-            peerChannel: process.peerChannel, checkpointQueue: process.checkpointQueue,
+            peerChannel: process.peerChannel, checkpointQueue: process.queues.checkpoints,
             responder: services.responder, injector: network.injector)
         discovery = DiscoveryHandler(
             environment: services.environment, core: services.core, transport: services.transport,

@@ -1,9 +1,16 @@
-/// Builds the node's components, layer by layer, and registers them with the event loop.
+/// Builds the components of one replica, layer by layer, and registers them with the event loop.
 ///
 /// A component retains only components of earlier layers. Calls to later layers go through closures that
 /// capture `unowned`, so there are no retain cycles.
 struct NodeComponents {
+    /// What the components of a namespace's replica use in place of the process's own.
+    struct Host {
+        let root: RootReplica
+        let locator: ReplicaLocator
+    }
+
     let services: RequestServices
+    let authenticator: Authenticator
     let hostedReplica: HostedReplica
     let operations: OperationsComponents
     let cluster: ClusterComponents
@@ -14,28 +21,32 @@ struct NodeComponents {
     let inputRouter: InputRouter
     let effectRouter: EffectRouter
 
-    init(core: ReplicaCore, process: ProcessResources, scheduler: TurnScheduler) {
+    /// `host` is nil for the root replica.
+    init(core: ReplicaCore, process: ProcessResources, scheduler: TurnScheduler, host: Host? = nil) {
         services = RequestServices(
             core: core, transport: process.http, accounting: process.http, gate: process.gate,
-            datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID)
+            datagrams: process.datagrams, auditFile: process.auditFile, processID: process.processID,
+            root: host?.root.services)
         let network = NetworkComponents(services: services, process: process)
         let replica = HostedReplica(services: services, network: network, process: process)
         hostedReplica = replica
         let auth = AuthComponents(services: services, replica: replica, process: process)
+        authenticator = auth.authenticator
         operations = OperationsComponents(
-            services: services, network: network, replica: replica, process: process)
+            services: services, network: network, replica: replica, process: process,
+            memory: host?.root.memory)
         let messaging = MessagingComponents(
             services: services, network: network, replica: replica, operations: operations, process: process)
         cluster = ClusterComponents(
             services: services, network: network, replica: replica, auth: auth, operations: operations,
-            process: process)
+            process: process, locator: host?.locator)
         shutdown = ShutdownCoordinator(
             environment: services.environment, core: services.core, http: process.http,
             buffers: services.buffers, responder: services.responder, participants: messaging.participants,
             downloads: operations.downloads, gossip: cluster.gossip, hostedReplica: hostedReplica)
         queries = NodeQueryHandler(
             environment: services.environment, core: services.core, waiters: services.waiters,
-            trail: services.trail, datagrams: process.datagrams, diskQueue: process.diskQueue,
+            trail: services.trail, datagrams: process.datagrams, diskQueue: process.queues.disk,
             quorum: services.quorum, clocks: services.clocks, responder: services.responder,
             longPolls: replica.longPolls, directory: messaging.directory, inboxReader: messaging.inboxReader,
             participants: messaging.participants, consistency: operations.consistency,
@@ -68,7 +79,8 @@ struct NodeComponents {
         effectRouter = EffectRouter(
             environment: services.environment, core: services.core, metrics: services.metrics,
             inboxes: services.inboxes, outbox: services.outbox, peerChannel: process.peerChannel,
-            diskQueue: process.diskQueue, checkpointQueue: process.checkpointQueue, tracer: services.tracer,
+            diskQueue: process.queues.disk, checkpointQueue: process.queues.checkpoints,
+            tracer: services.tracer,
             explainer: services.explainer, peerSender: network.peerSender, directory: messaging.directory,
             snapshotRecorder: messaging.snapshotRecorder, receiver: messaging.receiver,
             participants: messaging.participants, resources: operations.resources,
@@ -88,19 +100,27 @@ struct NodeComponents {
         _ network: NetworkComponents, _ auth: AuthComponents, _ messaging: MessagingComponents
     ) -> [(any LoopComponent)?] {
         let replica = hostedReplica
+        /// A component that works on the process's sockets, keys or diagnostics runs only in the root
+        /// replica.
+        func ifRoot(_ component: some LoopComponent) -> (any LoopComponent)? {
+            services.environment.isRoot ? component : nil
+        }
         return [
             services.responder, replica, effectRouter,
             // Diagnostics take their samples after the gossip timers have run, and before gossip publishes
             // its changes.
-            operations.resources, operations.diagnostics, operations.collector, cluster.gossip,
-            services.auditor, auth.largeBodies, replica.imports,
-            messaging.receiver, replica.holds, network.injector, replica.voteCheck, operations.consistency,
+            operations.resources, ifRoot(operations.diagnostics), ifRoot(operations.collector),
+            ifRoot(cluster.gossip),
+            services.auditor, ifRoot(auth.largeBodies), replica.imports,
+            ifRoot(messaging.receiver), replica.holds, network.injector, replica.voteCheck,
+            operations.consistency,
             network.formatLevels, network.linkProber, cluster.membership, operations.backups,
             // The reauthorizer runs after membership, and before any component that delivers data to a
             // client.
             auth.reauthorizer,
-            cluster.peerAuth, operations.serviceState, messaging.snapshotRecorder, services.explainer,
-            cluster.discovery, replica.membershipWaits, shutdown, services.clocks,
+            ifRoot(cluster.peerAuth), operations.serviceState, ifRoot(messaging.snapshotRecorder),
+            services.explainer,
+            ifRoot(cluster.discovery), replica.membershipWaits, shutdown, services.clocks,
             replica.reads, replica.longPolls, replica.writes, services.buffers, operations.downloads,
             replica.watches, replica.streamer, replica.reaper,
             // These come after the component that releases a disconnected client's lease, because that

@@ -21,22 +21,24 @@ struct OperationsComponents {
 
     init(
         services: RequestServices, network: NetworkComponents, replica: HostedReplica,
-        process: ProcessResources
+        process: ProcessResources, memory: SharedMemoryGauge?
     ) {
         diskSpace = DiskSpaceMonitor(
             environment: services.environment, core: services.core, metrics: services.metrics)
         resources = ResourceLimitEnforcer(
             environment: services.environment, core: services.core, transport: services.transport,
-            doctor: services.doctor, inboxes: services.inboxes, checkpointQueue: process.checkpointQueue,
+            doctor: services.doctor, inboxes: services.inboxes, checkpointQueue: process.queues.checkpoints,
             buffers: services.buffers, submitter: services.submitter, diskSpace: diskSpace,
-            publish: network.peerSender.publishStatus, measureMemory: Memory.used, trimMemory: Memory.trim)
+            publish: network.peerSender.publishStatus, measureMemory: { memory?.used() ?? Memory.used() },
+            trimMemory: { memory?.trim() ?? Memory.trim() })
         serviceState = OutOfServiceHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, doctor: services.doctor, streams: services.streams,
             responder: services.responder, validator: network.validator, reaper: replica.reaper)
         consistency = ConsistencyChecker(
             environment: services.environment, core: services.core, transport: services.transport,
-            mailbox: process.mailbox, responder: services.responder, formatLevels: network.formatLevels,
+            mailbox: process.queues.mailbox, responder: services.responder,
+            formatLevels: network.formatLevels,
             serviceState: serviceState)
         statusReporter = StatusReporter(
             environment: services.environment, core: services.core, metrics: services.metrics,
@@ -44,12 +46,12 @@ struct OperationsComponents {
             lagTracker: services.lagTracker, quorum: services.quorum, clocks: services.clocks,
             formatLevels: network.formatLevels, resources: resources, serviceState: serviceState)
         backups = BackupCoordinator(
-            environment: services.environment, core: services.core, mailbox: process.mailbox,
-            diskQueue: process.diskQueue, backupQueue: process.backupQueue, writer: process.backupWriter,
+            environment: services.environment, core: services.core, mailbox: process.queues.mailbox,
+            diskQueue: process.queues.disk, backupQueue: process.queues.backups, writer: process.backupWriter,
             reasonNotCurrent: { [statusReporter] in statusReporter.reasonNotCurrent })
         downloads = BackupDownloads(
             environment: services.environment, core: services.core, transport: services.transport,
-            backupQueue: process.backupQueue, responder: services.responder, longPolls: replica.longPolls)
+            backupQueue: process.queues.backups, responder: services.responder, longPolls: replica.longPolls)
         let sources = DiagnosticsCollector.Sources(
             process: { [resources, backups] in
                 resources.stats() + Self.processStats(services, process) + backups.stats

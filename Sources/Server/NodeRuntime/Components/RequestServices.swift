@@ -39,17 +39,18 @@ struct RequestServices {
     let explainer: WriteExplainer
     let rateLimits: RateLimitEnforcer
 
+    /// A namespace's replica shares the audit log and the rate limit counters of `root`.
     init(
         core: ReplicaCore, transport: any ClientTransport, accounting: any ConnectionAccounting,
         gate: ConnectionAdmission,
-        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64
+        datagrams: DatagramTransport, auditFile: AuditFile?, processID: UInt64, root: RequestServices? = nil
     ) {
         (environment, self.core, self.transport) = (core.environment, core, transport)
         let configuration = environment.configuration
         inboxes = Inboxes(
             localName: configuration.name, capacity: configuration.memory.share(of: Inboxes.byteLimit))
         trail = TransitionLog(process: processID)
-        auditTrail = AuditTrail(process: processID, hasFile: auditFile != nil)
+        auditTrail = root?.auditTrail ?? AuditTrail(process: processID, hasFile: auditFile != nil)
         lagTracker = ReplicaLagTracker(environment: environment, core: core)
         quorum = QuorumMonitor(
             environment: environment, core: core, datagrams: datagrams, lagTracker: lagTracker)
@@ -57,7 +58,8 @@ struct RequestServices {
         clocks = ClockService(environment: environment, core: core, datagrams: datagrams)
         buffers = ResponseBuffers(environment: environment, transport: transport)
         auditor = AuditRecorder(
-            environment: environment, inFlight: inFlight, streams: streams, auditTrail: auditTrail,
+            environment: environment, inFlight: inFlight, streams: root?.streams ?? streams,
+            auditTrail: auditTrail,
             gate: gate, auditFile: auditFile)
         responder = Responder(
             environment: environment, core: core, transport: transport, inFlight: inFlight, metrics: metrics,
@@ -70,6 +72,6 @@ struct RequestServices {
         explainer = WriteExplainer(environment: environment, core: core)
         rateLimits = RateLimitEnforcer(
             environment: environment, core: core, transport: transport, callers: callers,
-            accounting: accounting, responder: responder)
+            accounting: accounting, responder: responder, sharing: root?.rateLimits)
     }
 }

@@ -96,7 +96,7 @@ final class ConsistencyChecker: LoopComponent {
         guard !core.node.isRemoved else {
             return responder.reject(
                 handle, .noLeader, plan.traits,
-                detail: "this node \(PeerValidator.removalMessage): ask another one")
+                detail: environment.removalDetail)
         }
         // Reject the request if the cluster's format level is too low for state comparison. A node that has
         // not caught up may not know that level yet, so it waits instead.

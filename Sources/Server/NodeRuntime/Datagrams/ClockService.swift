@@ -30,10 +30,11 @@ final class ClockService: LoopComponent {
     }
 
     func register(with scheduler: TurnScheduler) {
+        scheduler.onRequestClosed { [self] in timestamped.remove($0) }
+        guard environment.isRoot else { return }
         scheduler.on(.afterEffects) { [self] in
             for (origin, stamp) in datagrams.events.takeArrived() { observe(stamp, from: origin) }
         }
-        scheduler.onRequestClosed { [self] in timestamped.remove($0) }
     }
 
     /// Sets the environment's wall-clock times at the start of an event loop iteration.

@@ -25,6 +25,7 @@ final class DiagnosticsCollector: LoopComponent {
     private let faultControl: FaultControl?
     private let lagTracker: ReplicaLagTracker
     private let sources: Sources
+    var namespaceChecks: () -> [any DiagnosticCheck] = { [] }
     /// Measurements that other components own.
     struct Sources {
         /// Memory, disk, descriptors, clock, certificates and backups.
@@ -71,7 +72,7 @@ final class DiagnosticsCollector: LoopComponent {
         if let diagnosis = doctor.diagnosis, now < diagnosis.until { return diagnosis.found }
 
         let stats =
-            sources.process() + clusterStats() + linkStats() + sources.replica()
+            sources.process() + clusterStats() + linkStats() + sources.replica() + namespaceChecks()
         let shared = ReplicatedStateChecks(keyspace: core.node.replica.keyspace, time: wall)
         let found = Diagnosis(
             local: stats.flatMap { $0.findings(by: reportingNode) },

@@ -29,6 +29,8 @@ final class EffectRouter: LoopComponent {
     private let snapshots: SnapshotTransfer
     private let hostedReplica: HostedReplica
     private let resumer: RequestResumer
+    /// Called when the catalogue of namespaces may have changed.
+    var onCatalogueChanged: () -> Void = {}
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, inboxes: Inboxes,
@@ -104,6 +106,7 @@ final class EffectRouter: LoopComponent {
     var spaceRejection: (code: ProblemCode, detail: String?) { resources.rejectionReason }
 
     func rowChanged(_ row: RowKey) {
+        if row.isNamespace { onCatalogueChanged() }
         if let name = row.participant { receiver.participantChanged(name) }
         if let name = row.loggedInbox, directory.home(of: name) == memberList.localID {
             inboxes.markChanged(name)
@@ -113,7 +116,8 @@ final class EffectRouter: LoopComponent {
 
     func stateReplaced() {
         for name in inboxes.names { receiver.participantChanged(name) }
-        receiver.stateReplaced()
+        if environment.isRoot { receiver.stateReplaced() }
+        onCatalogueChanged()
     }
 
     func finishRemoval(_ removal: PendingRequest.MessageRemoval, count: Int, failure: ProblemCode?) {

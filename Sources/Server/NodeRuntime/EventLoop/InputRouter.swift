@@ -2,6 +2,7 @@ import Consensus
 import Diagnostics
 import Links
 import NodeCore
+import Platform
 import Primitives
 import Replication
 import TLS
@@ -27,6 +28,7 @@ final class InputRouter: EnvironmentAccess {
     private let discovery: DiscoveryHandler
     private let peerRouter: PeerRouter
     private let queries: NodeQueryHandler
+    var onAddresses: (RootReplica.Addresses, NodeID) -> Void = { _, _ in }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, doctor: Doctor,
@@ -64,9 +66,12 @@ final class InputRouter: EnvironmentAccess {
         case .checkpoint(let report): handleCheckpoint(report)
         case .chunksProcessed(let count): snapshots.adjustQueuedParts(-count)
         case .fatal(let reason): environment.failure = reason
+        case .threadEnded: break
         case .clusterFound: discovery.recordClusterFound()
         case .peer(let report): peerRouter.route(report)
-        case .address(let peer, let address): datagrams.setAddress(address, of: peer)
+        case .addresses(let peer, let authority, let addresses):
+            if let first = addresses.first { datagrams.setAddress(first, of: peer) }
+            onAddresses(RootReplica.Addresses(authority: authority, all: addresses), peer)
         case .lookup(let peer, let host, let took, let isFound):
             let name = DNSStats(of: name(of: peer), authority: host, elapsed: took, isResolved: isFound)
             doctor.record(name, of: peer)

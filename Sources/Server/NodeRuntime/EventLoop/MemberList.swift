@@ -17,6 +17,8 @@ struct MemberList: Sendable {
         var committedURL: String?
         /// The earliest time at which the alternative URL is tried.
         var nextSwitch = Instant.zero
+        /// In a namespace, whose members are replicas, the cluster member that hosts this one.
+        var node: NodeID?
 
         /// The URL at which clients reach the member.
         var clientURL: String { advertisedURL ?? url }
@@ -84,6 +86,19 @@ struct MemberList: Sendable {
             if members[index].url != known.url { members[index].alternativeURL = members[index].url }
             members[index].url = known.url
         }
+    }
+
+    /// Creates the member list of a namespace's replica.
+    init(cluster: ClusterID, localID: NodeID, members agreed: [ClusterMember]) {
+        (self.localID, self.cluster, members) = (localID, cluster, [])
+        update(agreed)
+    }
+
+    /// Records the node that hosts a replica, and adopts its name and peer URL.
+    mutating func locate(_ replica: NodeID, on node: Member, clientURL: String) {
+        guard let index = members.firstIndex(where: { $0.id == replica }) else { return }
+        (members[index].node, members[index].name) = (node.id, node.name)
+        (members[index].url, members[index].advertisedURL) = (node.url, clientURL)
     }
 
     /// Adopts the replicated member list. Returns the members whose URL has changed.

@@ -1,6 +1,7 @@
 public import Links
 public import Primitives
 public import TLS
+import WAL
 
 /// The operator's settings for a node.
 public struct NodeConfiguration: Sendable {
@@ -61,6 +62,9 @@ public struct NodeConfiguration: Sendable {
     public var auditLog: AuditLog?
     /// The minimum severity of logged messages.
     public var logLevel = "info"
+    /// The namespace, in the copy of the settings that one of its replicas uses; nil for the root replica.
+    var namespace: String?
+    var logLimits = WAL.Limits()
 
     /// Creates a configuration with the default settings.
     public init(name: String, listen: String, dataDirectory: String, members: [(name: String, url: String)]) {

@@ -25,6 +25,10 @@ final class NodeEnvironment {
     /// The wall-clock time to use for log entries.
     var logTime: WallTime
     var memberList: MemberList
+    /// Whether this is the environment of the root replica, whose components also run the process.
+    let isRoot: Bool
+    /// The number of replicas in the process, which share its memory.
+    var replicaCount = 1
     var runState = RunState.running
     /// A fatal error. Setting it ends the event loop after the current iteration.
     var failure: String?
@@ -35,12 +39,20 @@ final class NodeEnvironment {
     ) {
         self.configuration = configuration
         memoryBudget = configuration.memory
+        isRoot = configuration.namespace == nil
         self.memberList = memberList
         self.report = report
         startedAt = Clock.now()
         now = startedAt
         wall = Clock.wallTime()
         logTime = wall
+    }
+
+    /// The error detail for a client of a replica that its group has removed.
+    var removalDetail: String {
+        isRoot
+            ? "this node \(PeerValidator.removalMessage): ask another one"
+            : "the namespace has moved off this node: try again"
     }
 
     var isStopping: Bool { runState != .running }

@@ -16,12 +16,14 @@ enum NodeInput: Sendable {
     case checkpoint(CheckpointReport)
     /// The checkpoint thread has processed this many snapshot chunks.
     case chunksProcessed(Int)
+    /// One of the replica's threads has ended.
+    case threadEnded
     /// A fatal error.
     case fatal(String)
     /// A report from the peer transport.
     case peer(PeerReport)
-    /// A peer receives datagrams at this address.
-    case address(NodeID, SocketAddress)
+    /// The `host:port` in a peer's URL resolves to these addresses.
+    case addresses(NodeID, authority: String, [SocketAddress])
     /// The host name in a peer's URL was looked up.
     case lookup(NodeID, index: String, duration: Instant.TimeAmount, isFound: Bool)
     /// A password was hashed.

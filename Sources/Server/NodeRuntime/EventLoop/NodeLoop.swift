@@ -19,6 +19,7 @@ final class NodeLoop: EnvironmentAccess {
 
     let environment: NodeEnvironment
     let components: NodeComponents
+    private let namespaces: NamespaceComponents
     private let process: ProcessResources
     private let scheduler = TurnScheduler()
     private var poller: Poller
@@ -36,11 +37,13 @@ final class NodeLoop: EnvironmentAccess {
         self.poller = poller
         self.signals = signals
         components = NodeComponents(core: core, process: process, scheduler: scheduler)
+        namespaces = NamespaceComponents(components: components, process: process)
         process.gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
     }
 
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
+        defer { namespaces.host.close() }
         try prepare()
         while true {
             turn()
@@ -51,12 +54,13 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Initializes the components from the restored state, before the first event loop iteration.
     func prepare() throws(StartError) {
-        // Timers that expired while the data was loading do not count as event loop delay.
-        runsSince = Clock.now()
         components.services.permissions.assessAuthState()
         try components.operations.serviceState.restore()
         components.cluster.peerAuth.updatePeers()
         components.cluster.peerAuth.update()
+        namespaces.host.prepare(on: poller)
+        // Timers that expired while the data was loading do not count as event loop delay.
+        runsSince = Clock.now()
     }
 
     func turn() {
@@ -73,6 +77,9 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.effects)
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
+        namespaces.host.followRoot(on: poller)
+        namespaces.router.retryParked()
+        namespaces.host.runReplicas()
         scheduler.run(.flush)
         process.http.flush(on: poller)
         scheduler.run(.idle)
@@ -80,7 +87,9 @@ final class NodeLoop: EnvironmentAccess {
 
     private func waitForEvents() {
         var due = process.http.deadline
-        if due > .zero { due = min(due, scheduler.nextDeadline) }
+        if due > .zero {
+            due = min(due, scheduler.nextDeadline, namespaces.host.deadline, namespaces.router.deadline)
+        }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
         // been in the past when it was set.
@@ -101,14 +110,14 @@ final class NodeLoop: EnvironmentAccess {
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()
             case Token.datagrams: components.cluster.gossip.receive()
-            default: break
+            default: namespaces.host.handle(event)
             }
         }
         process.http.decrypt()
     }
 
     private func drainMailbox() {
-        process.mailbox.drain(into: &inputs)
+        process.queues.mailbox.drain(into: &inputs)
         for index in inputs.indices { components.inputRouter.route(inputs[index]) }
         inputs.removeAll(keepingCapacity: true)
     }
@@ -127,9 +136,13 @@ final class NodeLoop: EnvironmentAccess {
     private func dispatchRequests() {
         process.http.forEachEvent { event in
             switch event {
-            case .request(let handle, let request): components.requestRouter.route(request, on: handle)
-            case .closed(let handle): scheduler.requestClosed(handle)
-            case .drained(let handle): components.hostedReplica.watches.reportUnsent(on: handle)
+            case .request(let handle, let request): namespaces.router.route(request, on: handle)
+            case .closed(let handle):
+                scheduler.requestClosed(handle)
+                namespaces.router.replica(serving: handle)?.requestClosed(handle)
+            case .drained(let handle):
+                components.hostedReplica.watches.reportUnsent(on: handle)
+                namespaces.router.replica(serving: handle)?.requestDrained(handle)
             }
         }
     }

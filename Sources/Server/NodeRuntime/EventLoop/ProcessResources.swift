@@ -4,27 +4,27 @@ import Consensus
 import Gossip
 import Links
 import NodeCore
+import PeerTransport
 import Platform
 import Primitives
 import Store
 import TLS
 
-/// The sockets, files and thread queues that `runNode` opens for the event loop.
+/// The sockets, files and thread queues that `runNode` opens for the event loop. A namespace's replica gets a
+/// copy in which the variables are its own.
 struct ProcessResources {
     let gate: ConnectionAdmission
     let http: HTTPTransport
     let datagrams: DatagramTransport
-    let peerChannel: any PeerChannel
+    var peerChannel: any PeerChannel
+    /// Starts a further transport with the node's certificates, given its headers and its report handler.
+    let makeTransport: ([String], @escaping @Sendable (PeerReport) -> Void) throws -> PeerTransport
     let resolver: DNSResolver
     /// The injected faults; nil unless fault injection is enabled.
-    let faultControl: FaultControl?
+    var faultControl: FaultControl?
 
-    let mailbox: Mailbox<NodeInput>
-    let diskQueue: Mailbox<LogCommand>
-    let checkpointQueue: Mailbox<CheckpointCommand>
-    let longReadQueue: Mailbox<LongRead?>
+    var queues: ReplicaQueues
     let passwordQueue: Mailbox<PasswordJob?>
-    let backupQueue: Mailbox<BackupCommand>
 
     let auditFile: AuditFile?
     /// The server's TLS certificates; nil without TLS.
@@ -33,9 +33,9 @@ struct ProcessResources {
     /// The token with which a locked-out administrator regains access from this machine.
     let machineToken: RecoveryToken?
     /// The format level that the data directory records.
-    let persistedLevel: FormatLevel
+    var persistedLevel: FormatLevel
     /// Identifies this data directory in the names of its backups.
-    let backupWriter: UInt64
+    var backupWriter: UInt64
     /// Distinguishes this run of the node from earlier ones.
     let processID: UInt64
 }
@@ -56,6 +56,7 @@ extension HTTPAPI {
         var settings = HTTPAPI.Settings(
             nodeName: configuration.name, advertisedURL: memberList.localMember.clientURL,
             clusterName: configuration.clusterName, version: parleyVersion)
+        settings.pathPrefix = configuration.namespace.map { "/ns/\($0)" }
         settings.corsOrigins = configuration.corsOrigins
         settings.allowedHosts = configuration.allowHosts
         settings.limits.pageBytes = configuration.memory.share(of: .max)

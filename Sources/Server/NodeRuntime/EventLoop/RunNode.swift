@@ -195,7 +195,7 @@ private func startResolver(
 ) throws(SystemError) -> DNSResolver {
     try DNSResolver(for: members) { peer, index, found in
         guard peers.post(.setAddresses(peer: peer, authority: index, addresses: found)) else { return false }
-        if let first = found.first { mailbox.deliver(.address(peer, first)) }
+        mailbox.deliver(.addresses(peer, authority: index, found))
         return true
     } onLookup: {
         mailbox.deliver(.lookup($0, index: $1, duration: $2, isFound: $3))
@@ -225,13 +225,10 @@ private func run(
     _ restored: consuming Restored<PosixDisk>, _ discovery: Discovery, seed: UInt64,
     _ report: @escaping @Sendable (NodeLogEvent) -> Void
 ) throws -> NodeExit? {
-    let mailbox = try Mailbox<NodeInput>(capacity: 65_536)
+    let queues = try ReplicaQueues()
+    let mailbox = queues.mailbox
     try resources.poller.add(mailbox.wakeup.descriptor, token: NodeLoop.Token.mailbox, for: .read)
-    let disk = try Mailbox<LogCommand>(capacity: 65_536)
-    let checkpoints = try Mailbox<CheckpointCommand>(capacity: 4_096)
-    let longReads = try Mailbox<LongRead?>(capacity: 2)  // One read, and the signal to stop.
     let passwords = try Mailbox<PasswordJob?>(capacity: 64)
-    let backups = try Mailbox<BackupCommand>(capacity: 256)
     let files = secrets.flatMap { configuration.tls?.clientFiles($0) } ?? ClientFiles()
     let exchange = try SecretExchange(admission.keyring, configuration, files, report)
     let headers = peerHeaders(configuration, memberList, admission.keyring)
@@ -251,12 +248,6 @@ private func run(
         newDisk: restored.newDisk, at: Clock.now())
     let store = restored.checkpoints
     let directory = restored.directory
-    let checkpointThread = try startThread(
-        named: "checkpoint",
-        owning: CheckpointLoop(
-            store: store, cluster: memberList.cluster, inbox: checkpoints, reports: mailbox,
-            memory: configuration.memory.forSecondState)
-    ) { $0.run() }
     let addresses = try startResolver(of: memberList.peers, for: peers, mailbox)
     let auditFile = try openAuditFile(configuration, reports: mailbox)
     let environment = NodeEnvironment(configuration: configuration, memberList: memberList, report: report)
@@ -266,10 +257,10 @@ private func run(
         http: HTTPTransport(environment: environment, server: resources.server, inbound: resources.inbound),
         datagrams: DatagramTransport(
             socket: resources.socket, environment: environment, processID: processID),
-        peerChannel: peers, resolver: addresses,
-        faultControl: configuration.enablesFaults ? FaultControl() : nil, mailbox: mailbox, diskQueue: disk,
-        checkpointQueue: checkpoints, longReadQueue: longReads, passwordQueue: passwords,
-        backupQueue: backups, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
+        peerChannel: peers, makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
+        resolver: addresses,
+        faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,
+        passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,
         backupWriter: BackupOwner.writer(of: directory.path, salt: salt), processID: processID)
     let core = ReplicaCore(
@@ -277,21 +268,14 @@ private func run(
     let loop = NodeLoop(core: core, process: process, poller: resources.poller, signals: resources.signals)
     let (api, search) = (loop.components.services.responder.nativeAPI, loop.components.cluster.discovery)
     let discoveryThread = try watchForCluster(discovery, search, mailbox)
-    let diskThread = try startThread(
-        named: "disk",
-        owning: DiskLoop(
-            log: restored.log, inbox: disk, reports: mailbox, injectedDelay: process.faultControl?.diskDelay)
-    ) { $0.run() }
-    let readThread = try startThread(
-        named: "long reads", owning: ReadLoop(api: api, inbox: longReads, reports: mailbox)
-    ) { $0.run() }
+    let threads = ReplicaThreads(queues)
+    try threads.start(
+        log: restored.log, store: store, api: api, environment: environment,
+        diskDelay: process.faultControl?.diskDelay)
     let passwordThread = try startThread(
         named: "passwords",
         owning: PasswordLoop(
             inbox: passwords, reports: mailbox, maxMemory: api.settings.limits.passwordHashBytes)
-    ) { $0.run() }
-    let backupThread = try startThread(
-        named: "backups", owning: BackupLoop(store: store, inbox: backups, reports: mailbox)
     ) { $0.run() }
     report(.listening(url: memberList.localMember.clientURL))
     for warning in admission.securityWarnings { report(.warning(warning)) }
@@ -301,16 +285,9 @@ private func run(
     secretFiles.stop()
     peers.stop()
     addresses.stop()
-    checkpoints.deliver(.stop)
-    disk.deliver(.stop)
-    longReads.deliver(nil)
     passwords.deliver(nil)
-    backups.deliver(.stop)
-    checkpointThread.join()
-    diskThread.join()
-    readThread.join()
+    threads.stop()
     passwordThread.join()
-    backupThread.join()
     discoveryThread?.join()
     exchange.stop()
     auditFile?.stop()

@@ -26,7 +26,7 @@ struct Drain {
 }
 
 /// Stops the node gracefully: another node takes over, requests in flight finish, and new clients are sent
-/// elsewhere. No connection is reset.
+/// elsewhere. No connection is reset. In a namespace it stops only the replica, until ``isDrained``.
 final class ShutdownCoordinator: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
@@ -38,6 +38,7 @@ final class ShutdownCoordinator: LoopComponent {
     private let gossip: GossipDriver
     private let hostedReplica: HostedReplica
     private var drain: Drain?
+    var areNamespacesDrained: () -> Bool = { true }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, http: HTTPTransport, buffers: ResponseBuffers,
@@ -73,7 +74,7 @@ final class ShutdownCoordinator: LoopComponent {
         report(.stopping)
         drain = Drain(began: now)
         environment.runState = .handingOver
-        gossip.leave()
+        if environment.isRoot { gossip.leave() }
         if core.node.replica.raft.role == .leader, memberList.members.count > 1 {
             core.step(.transferLeadership(to: nil))
         }
@@ -99,11 +100,11 @@ final class ShutdownCoordinator: LoopComponent {
             // Peers must stay connected until the requests in flight have finished, because those requests
             // depend on peer messages.
             let isDone =
-                hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty
+                hostedReplica.isIdle && buffers.isEmpty && downloads.isEmpty && areNamespacesDrained()
             guard isLate || isDone else { return }
             self.drain?.closeDeadline = now + Drain.closeTimeout
-            http.finishConnections()
-        } else if drain.endsAt == .never, http.isQuiet || now >= drain.closeDeadline {
+            if environment.isRoot { http.finishConnections() }
+        } else if environment.isRoot, drain.endsAt == .never, http.isQuiet || now >= drain.closeDeadline {
             self.drain?.endsAt = now + Drain.handshakeTimeout
             if isPlanted(.stopResetsClients) { return }
             http.dropNewConnections()
@@ -127,10 +128,13 @@ final class ShutdownCoordinator: LoopComponent {
             case .messages(let handle, _, let traits): responder.reject(handle, .shuttingDown, traits)
             case .authorizing(let handle, _): responder.reject(handle, .shuttingDown, RequestTraits())
             case .secret(let handle, let plan): responder.reject(handle, .shuttingDown, plan.traits)
+            case .continuation(let resume): resume(.shuttingDown)
             case .renewal, .largeBody, .background: break
             }
         }
     }
 
+    /// Whether all requests have ended.
+    var isDrained: Bool { drain.map { $0.closeDeadline != .never } ?? false }
     var hasStopped: Bool { drain.map { now >= $0.endsAt } ?? false }
 }

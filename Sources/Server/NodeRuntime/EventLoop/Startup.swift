@@ -20,21 +20,11 @@ func openDataDirectory<D: Disk>(
     let listed = try MemberList(configuration)
     let owner = try owner(of: configuration, on: disk)
     let isListed = owner.map { $0.cluster == listed.cluster && $0.node == listed.localID } ?? true
-    var options = Raft.Options(id: owner?.node ?? listed.localID)
-    options.heartbeatInterval = configuration.heartbeat
-    options.electionTimeout = configuration.electionTimeout..<(configuration.electionTimeout * 2)
-    options.maxUncommittedBytes = configuration.memory.share(of: options.maxUncommittedBytes)
-    options.maxBytesInFlight = configuration.memory.share(of: options.maxBytesInFlight)
     var settings = RestoreSettings(
-        dataDirectory: configuration.dataDirectory, nodeName: configuration.name,
-        cluster: owner?.cluster ?? listed.cluster, voters: isListed ? listed.members.map(\.id) : [],
-        options: options)
+        configuration, cluster: owner?.cluster ?? listed.cluster, localID: owner?.node ?? listed.localID,
+        voters: isListed ? listed.members.map(\.id) : [])
     // A new single-node cluster needs no disk ID, because it bootstraps without agreeing with any peer.
     settings.newDisk = listed.members.count > 1 || owner != nil ? Entropy.seed() : nil
-    settings.replicaLimits.pendingBytes = configuration.memory.share(of: settings.replicaLimits.pendingBytes)
-    settings.replicaLimits.entryCacheBytes = configuration.memory.share(of: Replica.Limits().entryCacheBytes)
-    settings.replicaLimits.checkpointLogBytes = configuration.checkpointLogBytes
-    settings.replicaLimits.leaderWait = configuration.electionTimeout * 4
     do {
         var restored = try restore(settings, disk: disk, seed: seed, now: now)
         let agreed = restored.replica.keyspace.memberList
@@ -75,6 +65,26 @@ func openDataDirectory<D: Disk>(
                 + "in --cluster must be those of its bootstrap or restore")
     } catch {
         throw .failure("\(error)")
+    }
+}
+
+extension RestoreSettings {
+    /// Derives a replica's settings from the operator's.
+    init(_ configuration: NodeConfiguration, cluster: ClusterID, localID: NodeID, voters: [NodeID]) {
+        let memory = configuration.memory
+        var options = Raft.Options(id: localID)
+        options.heartbeatInterval = configuration.heartbeat
+        options.electionTimeout = configuration.electionTimeout..<(configuration.electionTimeout * 2)
+        options.maxUncommittedBytes = memory.share(of: options.maxUncommittedBytes)
+        options.maxBytesInFlight = memory.share(of: options.maxBytesInFlight)
+        self.init(
+            dataDirectory: configuration.dataDirectory, nodeName: configuration.name, cluster: cluster,
+            voters: voters, options: options)
+        logLimits = configuration.logLimits
+        replicaLimits.pendingBytes = memory.share(of: replicaLimits.pendingBytes)
+        replicaLimits.entryCacheBytes = memory.share(of: replicaLimits.entryCacheBytes)
+        replicaLimits.checkpointLogBytes = configuration.checkpointLogBytes
+        replicaLimits.leaderWait = configuration.electionTimeout * 4
     }
 }
 

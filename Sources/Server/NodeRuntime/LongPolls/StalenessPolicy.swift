@@ -35,7 +35,7 @@ final class StalenessPolicy: EnvironmentAccess {
             return (.outOfService, outOfService.message(node: configuration.name))
         }
         return core.node.isRemoved
-            ? (.noLeader, "this node \(PeerValidator.removalMessage): ask another one") : nil
+            ? (.noLeader, environment.removalDetail) : nil
     }
 
     /// When this node's state was last known to be up to date. For a ready leader that is now, because a

@@ -71,7 +71,7 @@ final class StreamManager: LoopComponent {
 
     /// Sends new data to the streams that are due.
     private func sendDue() {
-        if datagrams.events.takeHasNewEvents() { streams.wake(.events) }
+        if environment.isRoot, datagrams.events.takeHasNewEvents() { streams.wake(.events) }
         notifier.wakeInboxReaders()
         guard streams.deadline <= now else { return }
         lockStates.beginTurn()

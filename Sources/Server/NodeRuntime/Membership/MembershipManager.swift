@@ -1,18 +1,9 @@
-import API
-import Clocks
 import Consensus
-import Gossip
-import HTTP
-import JSON
 import NodeCore
 import PeerTransport
-import Platform
 import Primitives
 import Replication
 import Store
-import TLS
-import WatchProtocol
-import Watches
 import Wire
 
 /// Updates all per-peer components when the committed membership changes, and proposes the initial member
@@ -20,15 +11,12 @@ import Wire
 final class MembershipManager: LoopComponent {
     let environment: NodeEnvironment
     private let core: ReplicaCore
-    private let datagrams: DatagramTransport
     private let peerChannel: any PeerChannel
-    private let serverSecrets: TLSCredentials?
     private let responder: Responder
     private let submitter: CommandSubmitter
     private let formatLevels: FormatLevelManager
-    private let peerAuth: PeerAuthenticator
     private let peerConnections: PeerConnections
-    private var resolver: DNSResolver
+    private let locator: any PeerLocator
     /// The earliest time to propose the initial member list again.
     private var nextBootstrap = Instant.zero
     /// The number of membership changes that the per-peer state reflects.
@@ -37,23 +25,18 @@ final class MembershipManager: LoopComponent {
     private var departed: [MemberList.Member] = []
 
     init(
-        environment: NodeEnvironment, core: ReplicaCore, datagrams: DatagramTransport,
-        peerChannel: any PeerChannel,
-        serverSecrets: TLSCredentials?, responder: Responder, submitter: CommandSubmitter,
-        formatLevels: FormatLevelManager, peerAuth: PeerAuthenticator, peerConnections: PeerConnections,
-        resolver: DNSResolver
+        environment: NodeEnvironment, core: ReplicaCore, peerChannel: any PeerChannel, responder: Responder,
+        submitter: CommandSubmitter, formatLevels: FormatLevelManager, peerConnections: PeerConnections,
+        locator: any PeerLocator
     ) {
         self.environment = environment
         self.core = core
-        self.datagrams = datagrams
         self.peerChannel = peerChannel
-        self.serverSecrets = serverSecrets
         self.responder = responder
         self.submitter = submitter
         self.formatLevels = formatLevels
-        self.peerAuth = peerAuth
         self.peerConnections = peerConnections
-        self.resolver = resolver
+        self.locator = locator
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -81,36 +64,25 @@ final class MembershipManager: LoopComponent {
             return hasLink && !members.contains { $0.id == other.id }
         }
         members.sort { $0.id < $1.id }
-        for member in environment.memberList.update(members) where member.id != memberList.localID {
-            resolve(member)
-        }
-        serverSecrets?.updateMembers(memberList)
+        let moved = environment.memberList.update(members)
+        locator.membersChanged(previousPeers: before, moved: moved)
         responder.updateMemberNames()
-        peerAuth.updatePeers()
         let peers = memberList.peers
         guard peers.map(\.id) != before.map(\.id) else { return }
         let indices = peers.map { peer in before.firstIndex { $0.id == peer.id } }
         formatLevels.reorderPeers(indices)
         peerConnections.reorder(indices)
-        datagrams.updatePeers(memberList, at: now)
-        for old in before where memberList.member(old.id) == nil {
-            resolver.stopResolving(old.id)
-            departed.append(old)
-            report(.member("\(old.name) is no longer a member of the cluster"))
-        }
-        for peer in peers where !before.contains(where: { $0.id == peer.id }) {
-            report(.member("\(peer.name) at \(peer.url) is now a member of the cluster"))
-            resolve(peer)
-        }
+        departed += before.filter { memberList.member($0.id) == nil }
     }
 
     /// When this node, as leader, should propose the initial member list. The proposal is due once all
-    /// members run a release that supports replicated member lists.
+    /// members run a release that supports replicated member lists. A namespace takes its list from the
+    /// catalogue instead.
     private var bootstrapDeadline: Instant {
         let isDue =
             core.node.replica.keyspace.memberList.version == 0 && core.node.replica.raft.role == .leader
             && core.node.replica.keyspace.agreedLevel >= .members
-        return isDue ? nextBootstrap : .never
+        return isDue && environment.isRoot ? nextBootstrap : .never
     }
 
     private func bootstrapMembers() {
@@ -140,24 +112,5 @@ final class MembershipManager: LoopComponent {
         return true
     }
 
-    /// Called when a peer was unreachable, or another node responded at its URL. The peer's host name may now
-    /// resolve to another address, or the peer may have moved.
-    func relocate(_ peer: NodeID) {
-        resolver.refresh(for: peer)
-        if environment.memberList.switchURL(peer, at: now) != nil, let member = memberList.member(peer) {
-            resolve(member)
-        }
-    }
-
-    /// Starts resolving a peer at its current URL.
-    private func resolve(_ peer: MemberList.Member) {
-        // Drop the cached state of the old address, which would otherwise be used for the new one.
-        _ = peerChannel.post(.forget(peer.id))
-        peerAuth.updatePeers()
-        do throws(SystemError) {
-            try resolver.startResolving(peer.id, at: peer.url)
-        } catch {
-            report(.warning("can't start resolving \(peer.name) at \(peer.url): \(error)"))
-        }
-    }
+    func relocate(_ peer: NodeID) { locator.relocate(peer) }
 }

@@ -31,7 +31,7 @@ final class QuorumMonitor: EnvironmentAccess {
     func detail(for code: ProblemCode) -> String? {
         switch code {
         case .noLeader, .noQuorum:
-            if core.node.isRemoved { return "this node \(PeerValidator.removalMessage): ask another one" }
+            if core.node.isRemoved { return environment.removalDetail }
             let vote = core.missingVote.map { "\(configuration.name) has no vote yet: \($0)" }
             let causes = [failureReason, vote].compactMap(\.self)
             return causes.isEmpty ? nil : causes.joined(separator: "; ")
@@ -73,7 +73,8 @@ final class QuorumMonitor: EnvironmentAccess {
             // A follower trusts only the state of its link to the leader. Without a leader it trusts all
             // links, because each election attempt tests them.
             let isDown = contactsAll ? isSilent : (leader == nil || link.id == leader) && link.isFailing
-            if !wasHeardRecently(link.id), isDown || !alive.contains(link.id) { unreachable.insert(link.id) }
+            let node = memberList.member(link.id)?.node ?? link.id
+            if !wasHeardRecently(link.id), isDown || !alive.contains(node) { unreachable.insert(link.id) }
         }
         return unreachable
     }
@@ -83,6 +84,27 @@ final class QuorumMonitor: EnvironmentAccess {
             let lastHeard = core.node.links[index].lastContact
         else { return false }
         return now - lastHeard <= configuration.electionTimeout * 2
+    }
+
+    /// If the operation may place replicas, adds the members that it should avoid. The state machine can't
+    /// know which are reachable.
+    func addUnreachableMembers(to operation: inout Store.Operation) {
+        switch operation.action {
+        case var action as PutNamespace:
+            action.unreachable = doubtfulMembers
+            operation = .act(action)
+        case var action as ChangeMembers where !core.node.replica.keyspace.namespaces(limit: 1).isEmpty:
+            action.unreachable = doubtfulMembers
+            operation = .act(action)
+        default: break
+        }
+    }
+
+    /// The members that gossip suspects, or to which the last request failed.
+    var doubtfulMembers: [NodeID] {
+        let live = Set(datagrams.membership.view(at: now).members.filter { $0.state == .alive }.map(\.id))
+        let failing = Set(core.node.links.filter(\.isFailing).map(\.id))
+        return memberList.peers.map(\.id).filter { !live.contains($0) || failing.contains($0) }
     }
 
     /// Returns why a membership change would lose the quorum, as far as this node can tell; nil if it would

@@ -26,6 +26,7 @@ final class MetricsExporter: EnvironmentAccess {
     private let resources: ResourceLimitEnforcer
     private let consistency: ConsistencyChecker
     private let backups: BackupCoordinator
+    var namespaceCounts: () -> NamespaceMetrics.Counts = { .init() }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, metrics: NodeMetrics, streams: Streams,
@@ -60,6 +61,7 @@ final class MetricsExporter: EnvironmentAccess {
         metrics.record(clocks.wallClock)
         metrics.record(consistency.stats, count: core.node.consistency.comparisons, core.outOfService)
         metrics.record(resources.memoryBreakdown)
+        metrics.record(namespaceCounts())
         metrics.record(auditTrail, auditFile)
         metrics.record(core.node.replica.keyspace.coordination)
         metrics.record(datagrams.links, datagrams.events, outbox)

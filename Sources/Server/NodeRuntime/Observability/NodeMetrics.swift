@@ -37,6 +37,7 @@ final class NodeMetrics {
     private let loopDelay: Metrics.Gauge
     private let certificates: CertificateMetrics
     private let consistency: ConsistencyMetrics
+    private let namespaces: NamespaceMetrics
     private var status: StatusMetrics
     private let watches: WatchMetrics
     private let gossip: GossipMetrics
@@ -120,6 +121,7 @@ final class NodeMetrics {
                 help: "Total event loop delay in seconds, counting only delays over 0.1 s."))
         certificates = CertificateMetrics(&metrics)
         consistency = ConsistencyMetrics(&metrics)
+        namespaces = NamespaceMetrics(&metrics)
         watches = WatchMetrics(&metrics)
         gossip = GossipMetrics(&metrics)
         clock = ClockMetrics(&metrics)
@@ -139,6 +141,8 @@ final class NodeMetrics {
     private static let preregisteredRoutes: Set<String> = ["/kv/{key...}", "/txn"]
 
     /// Records the results of comparing the replicas' states, and whether the node is out of service.
+    func record(_ counts: NamespaceMetrics.Counts) { namespaces.set(counts, in: &metrics) }
+
     func record(_ stats: ConsistencyStats, count: UInt64, _ reason: OutOfService?) {
         consistency.set(stats, count: count, reason, in: &metrics)
     }

@@ -71,7 +71,7 @@ final class StatusReporter: EnvironmentAccess {
         status.checks.insert(serviceState.readinessCheck, at: 1)
         status.memoryLimit = environment.memoryBudget.limit
         status.membersBlockingUpgrade = formatLevels.blockingMembers
-        gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
+        if environment.isRoot { gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled) }
         status.warnings = gate.securityWarnings
         for (index, link) in core.node.links.enumerated() {
             guard let member = status.members.firstIndex(where: { $0.id == link.id }) else { continue }

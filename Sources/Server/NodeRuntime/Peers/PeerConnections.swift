@@ -10,6 +10,8 @@ final class PeerConnections: LoopComponent {
     private let formatLevels: FormatLevelManager
     /// Each peer's inbound connections, indexed like the node's links.
     private var byLink: [Set<ConnectionID>]
+    /// The number of peers of all namespace replicas on this node. Each has its own connections.
+    private var namespaceLinks = 0
     private var hasWarned = false
 
     init(
@@ -45,17 +47,24 @@ final class PeerConnections: LoopComponent {
         reserveSlots()
     }
 
+    func setNamespaceLinks(_ count: Int) {
+        guard count != namespaceLinks else { return }
+        namespaceLinks = count
+        reserveSlots()
+    }
+
     /// Ensures that every peer can connect while clients use all of their connections.
     private func reserveSlots() {
-        let spare = configuration.sparePeerConnections
-        http.setReservedSlots(DescriptorBudget.reservedSlots(peers: byLink.count, spare: spare))
+        guard environment.isRoot else { return }
+        let (spare, peers) = (configuration.sparePeerConnections, byLink.count + namespaceLinks)
+        http.setReservedSlots(DescriptorBudget.reservedSlots(peers: peers, spare: spare))
         let supported = DescriptorBudget.supportedPeers(spare: spare)
-        guard byLink.count > supported, !hasWarned else { return }
+        guard peers > supported, !hasWarned else { return }
         hasWarned = true
         report(
             .warning(
                 "the limit on open files leaves room for connections to \(supported) peers, but there are "
-                    + "\(byLink.count), which can cause needless elections: raise `ulimit -Hn` or lower "
+                    + "\(peers), which can cause needless elections: raise `ulimit -Hn` or lower "
                     + "--max-connections"))
     }
 

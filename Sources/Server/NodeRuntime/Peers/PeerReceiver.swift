@@ -168,18 +168,21 @@ final class PeerReceiver: EnvironmentAccess {
         case .responded(let peer, let batch, let status, let body):
             guard status == 200 || status == 204 else {
                 metrics.recordPeerRejection()
-                if validator.indicatesRemoval(status, body) {
+                let isRemoval = validator.indicatesRemoval(status, body)
+                if isRemoval {
                     validator.recordRemoval(by: peer)
                 } else if status == 421 || status == 403 {
                     // Try the peer's alternative URL, which may lead to the right node or use the right
                     // scheme (HTTP or HTTPS).
                     membership.relocate(peer)
                 }
-                if status != 403, !validator.isHistoryRejected(status, body, by: peer) {
+                // A namespace's replicas are opened, moved and deleted at slightly different times.
+                let isExpected = status == 403 || !environment.isRoot && (status == 503 || isRemoval)
+                if !isExpected, !validator.isHistoryRejected(status, body, by: peer) {
                     let advice =
                         ": a different node or cluster responds at its URL; compare --cluster and "
                         + "--cluster-name, and run parley doctor"
-                    let isMisdirected = status == 421 && !validator.indicatesRemoval(status, body)
+                    let isMisdirected = status == 421 && !isRemoval
                     validator.warn(
                         of: peer, "rejected messages with status \(status)\(isMisdirected ? advice : "")")
                 }

@@ -137,6 +137,8 @@ final class PeerValidator: EnvironmentAccess {
     func recordRemoval(by peer: NodeID) {
         guard !core.node.isRemoved else { return }
         core.node.handleRemoval(reportedBy: peer, at: now, wall: logTime)
+        // A namespace's replica is removed whenever it moves, and needs no action from the operator.
+        guard environment.isRoot else { return }
         report(
             .warning(
                 "this node was removed from the cluster, according to \(name(of: peer)): stop it, and "

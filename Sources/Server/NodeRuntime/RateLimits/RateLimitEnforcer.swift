@@ -15,11 +15,14 @@ final class RateLimitEnforcer: EnvironmentAccess {
     private let accounting: any ConnectionAccounting
     private let responder: Responder
     /// Each client's usage, while rate limits are set.
-    private var meters = RateLimiter()
+    private let usage: SharedUsage
+
+    /// The limits apply per node, so all of its replicas count together.
+    private final class SharedUsage { var meters = RateLimiter() }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, callers: Callers,
-        accounting: any ConnectionAccounting, responder: Responder
+        accounting: any ConnectionAccounting, responder: Responder, sharing other: RateLimitEnforcer? = nil
     ) {
         self.environment = environment
         self.core = core
@@ -27,6 +30,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
         self.callers = callers
         self.accounting = accounting
         self.responder = responder
+        usage = other?.usage ?? SharedUsage()
     }
 
     /// Returns whether a request is within its client's rate limits, and rejects it if not. Unauthorized
@@ -42,10 +46,10 @@ final class RateLimitEnforcer: EnvironmentAccess {
             accounting.assign(connection, to: 0)
             return true
         }
-        let number = meters.account(of: consumer, accounting.accounts, at: now)
+        let number = usage.meters.account(of: consumer, accounting.accounts, at: now)
         let isOwn = accounting.account(of: connection) == number
         accounting.assign(connection, to: number)
-        let exceeded = meters.begin(
+        let exceeded = usage.meters.begin(
             on: connection, number, accounting.account(number), size: request.body.count, isCounted: isOwn,
             limits, at: now)
         guard let exceeded, route?.entry.isRateLimitExempt != true else { return true }
@@ -62,7 +66,7 @@ final class RateLimitEnforcer: EnvironmentAccess {
         else { return true }
         let (consumer, number) = (consumer(on: handle), accounting.account(of: connection))
         guard let limits = limits(of: consumer) else { return true }
-        let exceeded = meters.begin(task, on: connection, number, limits) { accounting.isBusy($0) }
+        let exceeded = usage.meters.begin(task, on: connection, number, limits) { accounting.isBusy($0) }
         if let exceeded { reject(handle, exceeded, consumer, traits) }
         return exceeded == nil
     }

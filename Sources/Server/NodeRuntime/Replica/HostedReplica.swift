@@ -84,7 +84,7 @@ final class HostedReplica: LoopComponent {
         reads = ReadHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, waiters: services.waiters, callers: services.callers,
-            longReadQueue: process.longReadQueue, buffers: services.buffers, responder: services.responder,
+            longReadQueue: process.queues.longReads, buffers: services.buffers, responder: services.responder,
             permissions: services.permissions, staleness: staleness, longPolls: longPolls, streamer: streamer,
             watches: watches)
         membershipWaits = MembershipChangeWaits(
@@ -167,7 +167,8 @@ final class HostedReplica: LoopComponent {
                 return delegate.finishRemoval(removal, count: 0, failure: .internal)
             }
             delegate.finishRemoval(removal, count: count, failure: nil)
-        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret, .background, nil:
+        case .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret, .continuation,
+            .background, nil:
             break
         }
     }
@@ -189,6 +190,7 @@ final class HostedReplica: LoopComponent {
         case .removingMessages(let removal): delegate.finishRemoval(removal, count: 0, failure: code)
         // A failed lease renewal needs no action here: it is retried until the lease expires.
         case .renewal, .read, .local, .message, .messages, .log, .authorizing, .largeBody, .secret,
+            .continuation,
             .background,
             nil:
             break
@@ -240,6 +242,9 @@ final class HostedReplica: LoopComponent {
         waiters.wakeAll()
         coordination.stateReplaced()
     }
+
+    /// Whether a response or stream may be waiting for its client to read.
+    var hasOutput: Bool { !watches.isEmpty || streams.count > 0 || writes.hasDeferredResponses }
 
     // MARK: Shutdown
 

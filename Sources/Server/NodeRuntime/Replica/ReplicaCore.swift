@@ -38,6 +38,9 @@ final class ReplicaCore: EnvironmentAccess {
     /// iteration.
     func step(_ event: NodeEvent) { node.step(event, at: now, wall: logTime) }
 
+    /// Rules out a bootstrap, because the replica's group is known to exist.
+    func assumeBootstrapped() { eligibility.assumeBootstrapped(&node) }
+
     var deadline: Instant { Self.deadline(of: &node) }
 
     /// Passed `inout`, because reading the property would copy the node.

@@ -82,6 +82,7 @@ final class VoteEligibilityCheck: LoopComponent {
                 .warning(
                     "the data directory is new, but the cluster is not: this node has no vote until it "
                         + "has caught up"))
+        case .rejoined where !environment.isRoot: report(.notice("this replica has caught up and may vote"))
         case .rejoined: report(.warning("this node has caught up and has its vote back"))
         case .failed(let error): report(.warning("can't persist whether the node may vote: \(error)"))
         case nil: break

@@ -103,7 +103,7 @@ final class ReadHandler: LoopComponent {
         case .linearizable where core.node.isRemoved:
             responder.reject(
                 handle, .noLeader, traits,
-                detail: "this node \(PeerValidator.removalMessage): ask another one")
+                detail: environment.removalDetail)
             return .never
         case .linearizable: return .later
         case .stale(let maxLag, let orLinearizable):

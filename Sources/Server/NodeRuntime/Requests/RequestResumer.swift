@@ -52,6 +52,7 @@ final class RequestResumer: EnvironmentAccess {
             if failure == nil { callers.readiness.confirm() }
             authenticator.retry(pending, on: handle, failure: failure ?? .noLeader)
         case .largeBody(let connection): largeBodies.rejectIfUnauthenticated(on: connection)
+        case .continuation(let resume): resume(failure)
         case .read, .write, .importing, .log, .renewal, .removingMessages, .secret, .background: break
         }
     }

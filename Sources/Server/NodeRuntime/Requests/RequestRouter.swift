@@ -79,7 +79,7 @@ final class RequestRouter: EnvironmentAccess {
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
-        if gate.requiresClientCertificate {
+        if gate.requiresClientCertificate, environment.isRoot {
             gate.setAuthentication(enabled: core.node.replica.keyspace.access.isEnabled)
         }
         let connectionInfo = transport.connectionInfo(of: handle)

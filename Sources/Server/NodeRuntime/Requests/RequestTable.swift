@@ -31,6 +31,9 @@ enum PendingRequest {
     indirect case secret(RequestHandle, SecretPlan)
     /// A large body that is still arriving from a client that may have no valid credentials.
     case largeBody(ConnectionID)
+    /// A read index or a password check that another replica in the process has asked for. The closure gets
+    /// the error, if there is one.
+    case continuation((ProblemCode?) -> Void)
     /// A command that no client waits for.
     case background
 
@@ -65,7 +68,7 @@ enum PendingRequest {
         case .read(let handle, _, _), .local(let handle, _), .message(let handle, _),
             .messages(let handle, _, _), .log(let handle, _):
             (handle, false)
-        case .renewal, .largeBody, .background: nil
+        case .renewal, .largeBody, .continuation, .background: nil
         }
     }
 }

@@ -83,7 +83,8 @@ final class WriteHandler: LoopComponent {
 
     func write(_ plan: WritePlan, on handle: RequestHandle) {
         guard responder.mayServeLocally(plan.routing, plan.target, plan.traits, on: handle) else { return }
-        let operation = plan.operation(at: core.node.replica.keyspace.revision)
+        var operation = plan.operation(at: core.node.replica.keyspace.revision)
+        if case .coordinate = operation { quorum.addUnreachableMembers(to: &operation) }
         if let risk = quorum.quorumRisk(in: operation) {
             return responder.reject(handle, .unsafeMembership, plan.traits, detail: risk)
         }
@@ -111,6 +112,8 @@ final class WriteHandler: LoopComponent {
         }
         responder.send(handle, response)
     }
+
+    var hasDeferredResponses: Bool { !deferredResponses.isEmpty }
 
     /// Whether a deferred response can be sent now.
     private var hasReadyResponse: Bool { !deferredResponses.isEmpty && buffers.hasSpareMemory }

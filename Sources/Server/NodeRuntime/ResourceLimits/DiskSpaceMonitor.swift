@@ -42,7 +42,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
     /// Checks the free disk space. There must always be space for the log's next segment and for a
     /// checkpoint, because the log can't be compacted without a checkpoint.
     func check() {
-        let segment = WAL.Limits().segmentBytes
+        let segment = configuration.logLimits.segmentBytes
         guard var disk = FileSystemSpace(of: configuration.dataDirectory) else { return }
         let needed = checkpointBytes + segment
         let free = disk.free

@@ -29,6 +29,8 @@ final class ResourceLimitEnforcer: LoopComponent {
     private let trimMemory: () -> Void
     /// Monitors free memory and disk space.
     private var usage: ResourceMonitor
+    /// Returns the memory that the node's namespace replicas use.
+    var namespaceBytes: () -> Int = { 0 }
 
     init(
         environment: NodeEnvironment, core: ReplicaCore, transport: any ClientTransport, doctor: Doctor,
@@ -120,7 +122,7 @@ final class ResourceLimitEnforcer: LoopComponent {
             core.node.setDisksFull(shortage?.kind == .disk, at: now, wall: wall)
         }
         usage.clusterPressure = shortage
-        let (own, shared) = (usage.localAllowance(state: stateBytes), sharedAllowance)
+        let (own, shared) = (share(of: usage.localAllowance(state: stateBytes)), sharedAllowance)
         let bytes = shortage == nil ? min(own, shared) : 0
         usage.earlyCheck = shortage == nil && own < min(shared, 64 << 20) ? now + .milliseconds(5) : .never
         core.node.allowWrites(bytes: bytes, reserve: usage.memoryReserve, at: now, wall: wall)
@@ -128,6 +130,11 @@ final class ResourceLimitEnforcer: LoopComponent {
         if isLeader, shortage?.kind == .memory || usage.used >= usage.budget.warning { compactHistory() }
         if isLeader { proposeCacheBudget() }
         publish(usage.clusterPressure, usage.memoryPressure ?? usage.diskPressure)
+    }
+
+    /// Divides an allowance among the replicas of the process, but leaves each enough for the largest write.
+    private func share(of allowance: Int) -> Int {
+        max(allowance / environment.replicaCount, min(allowance, 2 << 20))
     }
 
     /// Whether every write admitted since the last check has been applied, and so shows in the memory usage.
@@ -261,6 +268,7 @@ final class ResourceLimitEnforcer: LoopComponent {
     var memoryBreakdown: MemoryBreakdown {
         var counted = core.node.replica.memoryUsage
         (counted[.inboxes], counted[.responses]) = (inboxes.byteCount, buffers.byteCount)
+        counted[.namespaces] = namespaceBytes()
         return MemoryBreakdown(
             counted: counted, used: usage.used, caches: core.node.replica.keyspace.coordination.budget,
             entryCache: core.node.replica.limits.entryCacheBytes, inboxes: inboxes.capacity,
@@ -274,7 +282,7 @@ final class ResourceLimitEnforcer: LoopComponent {
             usage.nextWarning = now + .seconds(60)
             let message = shortage.map { "writes that add data are rejected: \($0.message)" }
             report(.warning(message ?? "memory is available again: writes are accepted"))
-        } else if usage.used >= usage.budget.warning, now >= usage.nextWarning {
+        } else if environment.isRoot, usage.used >= usage.budget.warning, now >= usage.nextWarning {
             usage.nextWarning = now + .seconds(60)
             let used = usage.used
             report(

@@ -117,7 +117,7 @@ struct CheckCommand: ParsableCommand {
     func plan(_ environment: Environment) throws(CommandFailure) -> CheckPlan {
         let prefix = target.prefix ?? "parley-check/\(hexadecimal(Entropy.seed() >> 32, digits: 8))/"
         return CheckPlan(
-            endpoints: try environment.endpoints(target.endpoints), clients: load.clients,
+            endpoints: try environment.endpoints(target.endpoints, namespace: nil), clients: load.clients,
             keys: CheckKeys(prefix: prefix, count: load.keys ?? max(8, load.clients / 8)),
             mix: CheckMix(reads: load.reads, stale: load.stale),
             seed: load.seed?.number ?? Entropy.seed(), duration: load.duration.span,

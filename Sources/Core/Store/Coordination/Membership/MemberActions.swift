@@ -55,12 +55,22 @@ package struct ChangeMembers: AuthorizedAction {
     package var specs: [MemberSpec] = []
     /// Whether members that are not listed are removed.
     package var removesUnlisted = false
+    /// The members that the proposing node could not reach. Set only if there are namespaces, whose replicas
+    /// depend on them.
+    package var unreachable: [NodeID] = []
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.list("members", &specs)
-        try f.hidden(&removesUnlisted)
+        // Format level 2 has only the first flag.
+        var flags: UInt8 = (removesUnlisted ? 1 : 0) | (unreachable.isEmpty ? 0 : 2)
+        try f.hidden(&flags)
+        try f.check(flags <= 3, "members", "has unknown flags")
+        removesUnlisted = flags & 1 != 0
+        if flags & 2 != 0 { try f.hidden(&unreachable) }
     }
+
+    package var requiredLevel: FormatLevel { unreachable.isEmpty ? .first : .namespaces }
 
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
@@ -69,7 +79,12 @@ package struct ChangeMembers: AuthorizedAction {
         do throws(MembershipRejection) {
             try change(&list)
         } catch { throw .coordination(.member(error)) }
-        if list != state.memberList { state.set(&list) }
+        guard list != state.memberList else { return list }
+        if let rejection = state.namespaceRejection(ofMembers: list, unreachable: unreachable) {
+            throw .namespace(rejection)
+        }
+        state.set(&list)
+        state.repairNamespaces(unreachable: unreachable)
         return list
     }
 
@@ -117,6 +132,10 @@ extension ClusterMembers {
 extension Keyspace {
     fileprivate mutating func set(_ list: inout ClusterMembers) {
         list.version += 1
+        setMembers(list)
+    }
+
+    mutating func setMembers(_ list: ClusterMembers) {
         coordination.set(RowKey(.members), list)
         memberList = list
     }

@@ -1,0 +1,106 @@
+import ArgumentParser
+import CLISupport
+import JSON
+import ParleyClient
+import Primitives
+
+struct NamespaceSubcommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "ns",
+        abstract: "Manage namespaces: separate stores, each replicated on some of the nodes.",
+        discussion: """
+              parley ns create orders
+              parley put --ns orders cart/7 full
+              parley ns set orders --nodes n4,n5,n6
+              parley ns delete orders --confirm orders
+
+            Each namespace has its own Raft group, so namespaces on different nodes add up in capacity and \
+            throughput. Other commands use a namespace with --ns or PARLEY_NS.
+            """,
+        subcommands: [List.self, Show.self, Create.self, Change.self, Delete.self],
+        defaultSubcommand: List.self)
+
+    struct Placement: ParsableArguments {
+        @Option(help: ArgumentHelp("The number of replicas: 1, 3 or 5.", valueName: "number"))
+        var replicas: Int?
+        @Option(
+            help: ArgumentHelp(
+                "The nodes that host the replicas. (default: those with the fewest)", valueName: "name,…"))
+        var nodes: String?
+
+        var json: [UInt8] {
+            jsonObject { json in
+                if let replicas { json.field("replicas", replicas) }
+                guard let nodes else { return }
+                json.name("nodes")
+                json.value(.array(nodes.split(separator: ",").map { .string($0.trimmingWhitespace()) }))
+            }
+        }
+    }
+
+    struct List: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "List the namespaces and their nodes.")
+        @OptionGroup var page: PageOptions
+        @OptionGroup var output: TableOptions
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try list(ParleyRequest("GET", "/ns"), as: .namespaces, output, connection, page: page)
+        }
+    }
+
+    struct Show: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Show a namespace's state and nodes.")
+        @Argument(help: "The namespace.") var name: String
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            try sendAndPrint(ParleyRequest("GET", ParleyRequest.path("/ns", name)), connection)
+        }
+    }
+
+    struct Create: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            abstract: "Create a namespace, by default with three replicas.")
+        @Argument(help: "The name: lowercase letters, digits, - and _.") var name: String
+        @OptionGroup var placement: Placement
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            var request = ParleyRequest.json("PUT", ParleyRequest.path("/ns", name), placement.json)
+            request.isIdempotent = true
+            try sendAndPrint(request, connection)
+        }
+    }
+
+    struct Change: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "set", abstract: "Change the number of a namespace's replicas, or move them.")
+        @Argument(help: "The namespace.") var name: String
+        @OptionGroup var placement: Placement
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            guard placement.replicas != nil || placement.nodes != nil else {
+                throw CommandFailure.usage("specify --replicas or --nodes")
+            }
+            try sendAndPrint(.json("PATCH", ParleyRequest.path("/ns", name), placement.json), connection)
+        }
+    }
+
+    struct Delete: ParsableCommand {
+        static let configuration = CommandConfiguration(abstract: "Delete a namespace and all of its data.")
+        @Argument(help: "The namespace.") var name: String
+        @Option(help: ArgumentHelp("The namespace's name again.", valueName: "name")) var confirm: String?
+        @OptionGroup(title: "Connection") var connection: ClientOptions
+        func run() throws {
+            guard confirm == name else {
+                throw CommandFailure.usage(
+                    """
+                    this deletes all data of the namespace, even if it is in use: repeat its name with \
+                    --confirm
+                    """
+                )
+            }
+            try sendAndPrint(
+                ParleyRequest("DELETE", ParleyRequest.path("/ns", name), query: [("confirm", name)]),
+                connection)
+        }
+    }
+}

@@ -1,0 +1,72 @@
+import CLISupport
+import Glibc
+import JSON
+import ParleyClient
+import Platform
+import Primitives
+
+/// A snapshot that a node has created for a backup.
+struct SnapshotDownload {
+    let size: UInt64, revision: UInt64
+    /// The node's description of the snapshot.
+    let response: ParleyResponse
+    private let id: String, checksum: String?
+
+    /// Creates a snapshot of the store that the client's endpoints address.
+    init(stale: Bool, _ client: inout ClusterClient<CurlTransport>, _ progress: inout ProgressReporter) throws
+    {
+        var request = ParleyRequest("POST", "/snapshots", query: stale ? [("consistency", "stale")] : [])
+        // Retrying is safe: at worst, the node takes the snapshot twice.
+        request.isIdempotent = true
+        let response = try progress.during("waiting for a snapshot") { () throws(CommandFailure) in
+            try withClientErrors { () throws(ClientError) in try client.sendChecked(request) }
+        }
+        let json = try withClientErrors { () throws(ClientError) in try response.json() }
+        guard let id = json.text("id"), let size = json.number("size"), let revision = json.number("revision")
+        else {
+            throw CommandFailure(
+                .failure, "the response of \(response.endpoint) does not identify the snapshot")
+        }
+        (self.id, self.size, self.revision, self.response) = (id, size, revision, response)
+        checksum = json.text("crc32c")
+    }
+
+    /// Downloads the snapshot in chunks, and verifies its checksum.
+    func download(
+        _ client: inout ClusterClient<CurlTransport>, _ progress: inout ProgressReporter,
+        write: ([UInt8]) throws -> Void
+    ) throws {
+        var (offset, actual) = (UInt64(0), UInt32(0))
+        while offset < size {
+            progress.show("saved", Int(offset), of: Int(size))
+            let chunk = try downloadChunk(from: offset, &client)
+            try write(chunk)
+            actual = CRC32C.checksum(chunk, continuing: actual)
+            offset += UInt64(chunk.count)
+        }
+        guard checksum == nil || checksum == hexadecimal(UInt64(actual), digits: 8) else {
+            throw CommandFailure(.failure, "the downloaded backup failed its checksum; try again")
+        }
+    }
+
+    /// Downloads the chunk at `offset`, retrying a few times if the node fails.
+    private func downloadChunk(
+        from offset: UInt64, _ client: inout ClusterClient<CurlTransport>
+    ) throws(CommandFailure) -> [UInt8] {
+        let (range, endpoint) = ("bytes=\(offset)-\(offset + 4 << 20 - 1)", response.endpoint)
+        var reason = ""
+        for attempt in 0..<5 {
+            if attempt > 0 { usleep(200_000 << attempt) }
+            let request = ParleyRequest("GET", "/snapshots/\(id)", headers: [("Range", range)])
+            switch client.sendWithRetries(request, to: endpoint) {
+            case .answered(let response) where response.status == 206 && !response.body.isEmpty:
+                return response.body
+            case .answered(let response) where response.status < 500:
+                throw CommandFailure(.refused(Problem(response)))
+            case .answered(let response): reason = Problem(response).description
+            case .failed(let text, _): reason = text
+            }
+        }
+        throw CommandFailure(.unavailable, "\(endpoint): \(reason)")
+    }
+}

@@ -1,0 +1,160 @@
+package import Primitives
+
+// The catalogue of namespaces, which the root group stores. The root group is the Raft group of all members,
+// and its store is the namespace `default`.
+
+extension GroupID: BinaryCodable {}
+
+/// One replica of a namespace, and the node that hosts it.
+package struct ReplicaAssignment: FieldCodable, Equatable {
+    /// The replica's ID in its Raft group. It is never reused, so a replica can return to an earlier node.
+    package var id = NodeID.zero
+    /// The ID and the name of the hosting cluster member.
+    package var node = NodeID.zero, nodeName = ""
+    /// Whether the group has confirmed that the replica is a voter.
+    package var isVoter = false
+    package var isLeaving = false
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&id)
+        try f.hidden(&node)
+        try f.hidden(&nodeName)
+        try f.hidden(&isVoter)
+        try f.hidden(&isLeaving)
+    }
+}
+
+/// A store with its own Raft group, on some of the cluster's nodes.
+package struct Namespace: FieldCodable, Equatable {
+    package static let defaultName = "default"
+    package static let nameRule =
+        "must consist of 1 to 63 lowercase letters, digits, '-' and '_', and begin with a letter or digit"
+    package static let replicaCounts = [1, 3, 5]
+
+    package var name = ""
+    /// The ID of the Raft group. It is never reused, even if the name is.
+    package var group = GroupID.first
+    /// The requested number of replicas. There are fewer while the cluster has too few nodes.
+    package var replicaCount = 0
+    /// The replicas in ID order.
+    package var replicas: [ReplicaAssignment] = []
+    /// The size of the group's initial configuration, whose IDs count from 1.
+    package var founderCount = 0
+    package var lastReplicaID = NodeID.zero
+    /// Incremented on each change of the desired replicas.
+    package var version: UInt64 = 0
+    /// The latest ``version`` that the group has reached.
+    package var settledVersion: UInt64 = 0
+    /// Whether the group has been bootstrapped. From then on it serves clients and is never bootstrapped
+    /// again.
+    package var isReady = false
+    /// Whether revisions and fencing tokens must start above those of an earlier namespace of this name.
+    package var continuesCounters = false
+    package var createdAt = WallTime(milliseconds: 0)
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&group)
+        try f.hidden(&replicaCount)
+        try f.hidden(&replicas)
+        try f.hidden(&founderCount)
+        try f.hidden(&lastReplicaID)
+        try f.hidden(&version)
+        try f.hidden(&settledVersion)
+        try f.hidden(&isReady)
+        try f.hidden(&continuesCounters)
+        try f.hidden(&createdAt)
+    }
+
+    /// Returns whether a name is valid. Names appear in URLs, grants and file names.
+    package static func isValidName(_ name: String) -> Bool {
+        func isAlphanumeric(_ byte: UInt8) -> Bool { (48...57).contains(byte) || (97...122).contains(byte) }
+        return name.utf8.count <= 63 && name.utf8.first.map(isAlphanumeric) == true
+            && name.utf8.allSatisfy { isAlphanumeric($0) || $0 == 45 || $0 == 95 }
+    }
+
+    /// The replicas that are not being removed.
+    package var desiredReplicas: [ReplicaAssignment] { replicas.filter { !$0.isLeaving } }
+    package var voters: [ReplicaAssignment] { replicas.filter(\.isVoter) }
+    package var founders: [NodeID] { (0..<founderCount).map { NodeID(UInt64($0 + 1)) } }
+    package var isMoving: Bool { isReady && replicas.contains { $0.isLeaving || !$0.isVoter } }
+
+    package func replica(on node: NodeID) -> ReplicaAssignment? { replicas.first { $0.node == node } }
+
+    /// Returns the cluster ID under which the group's replicas store data and exchange messages.
+    package static func clusterID(of group: GroupID, in cluster: ClusterID) -> ClusterID {
+        ClusterID(fnv1a("\(cluster)/\(group)".utf8))
+    }
+
+    /// Makes `nodes` the desired hosts. A replica that is leaving one of them stays.
+    mutating func assign(to nodes: [ClusterMember]) {
+        let before = replicas
+        for index in replicas.indices {
+            replicas[index].isLeaving = !nodes.contains { $0.id == replicas[index].node }
+        }
+        for node in nodes where replica(on: node.id) == nil {
+            lastReplicaID = NodeID(lastReplicaID.rawValue + 1)
+            replicas.append(
+                ReplicaAssignment { ($0.id, $0.node, $0.nodeName) = (lastReplicaID, node.id, node.name) })
+        }
+        if replicas != before { version += 1 }
+    }
+
+    /// Discards the replicas, and makes `nodes` the hosts of the group's initial configuration.
+    mutating func reset(to nodes: [ClusterMember]) {
+        (replicas, lastReplicaID, version, settledVersion) = ([], .zero, 0, 0)
+        assign(to: nodes)
+        founderCount = nodes.count
+    }
+}
+
+/// The result of an action on the catalogue.
+package struct NamespaceChange: ActionResult, FieldCodable {
+    package static let code = ActionCode(121)
+    package var namespace = Namespace(), isNew = false
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&namespace)
+        try f.hidden(&isNew)
+    }
+}
+
+extension RowKey {
+    /// Whether the row is a namespace in the catalogue.
+    package var isNamespace: Bool { bytes.first == RowKind.namespace.rawValue }
+}
+
+extension Keyspace {
+    package func namespace(_ name: String) -> Namespace? { coordination.value(RowKey(.namespace, name)) }
+
+    /// Returns the namespaces in name order.
+    package func namespaces(after cursor: String? = nil, limit: Int = .max) -> [Namespace] {
+        coordination.resources(.namespace, after: cursor, limit: limit)
+    }
+
+    /// The highest group ID ever assigned. A lower ID that no namespace has belongs to a deleted group.
+    package var lastGroupID: GroupID { coordination.value(RowKey(.lastGroup)) ?? .first }
+
+    mutating func nextGroupID() -> GroupID {
+        let id = GroupID(lastGroupID.rawValue + 1)
+        coordination.set(RowKey(.lastGroup), id)
+        return id
+    }
+
+    mutating func set(_ namespace: Namespace) {
+        let key = RowKey(.namespace, namespace.name)
+        coordination.set(key, namespace)
+        coordination.notifications.append(.changed(key))
+    }
+
+    /// Removes a namespace from the catalogue, and remembers that its name was used.
+    package mutating func removeNamespace(_ name: String) {
+        let key = RowKey(.namespace, name)
+        coordination.remove(key)
+        coordination.set(RowKey(.deletedNamespace, name))
+        coordination.notifications.append(.changed(key))
+    }
+}

@@ -1,0 +1,193 @@
+// The actions on the catalogue of namespaces. They are applied in the root group.
+
+package import Primitives
+
+enum NamespaceActions {
+    static let all: [any Action.Type] = [
+        PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
+    ]
+}
+
+/// An action that releases older than ``FormatLevel/namespaces`` cannot decode.
+package protocol NamespaceAction: Action {}
+
+extension NamespaceAction {
+    package static var minLevel: FormatLevel { .namespaces }
+}
+
+/// Creates a namespace, or changes where its replicas are.
+package struct PutNamespace: NamespaceAction, AuthorizedAction {
+    package static let code = ActionCode(121, 1)
+    package var name = ""
+    /// Whether the namespace is changed rather than created.
+    package var isUpdate = false
+    /// The number of replicas, or the names of their nodes. Nil keeps the current value or uses the default.
+    package var replicaCount: Int?, nodes: [String]?
+    /// The nodes that the proposing node could not reach.
+    package var unreachable: [NodeID] = []
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&isUpdate)
+        try f.hidden(&replicaCount)
+        try f.hidden(&nodes)
+        try f.hidden(&unreachable)
+        try f.check(Namespace.isValidName(name), "name", Namespace.nameRule)
+        try f.check(requestedCount.map(Namespace.replicaCounts.contains) ?? true, "replicas", "is invalid")
+    }
+
+    package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
+
+    private var requestedCount: Int? { nodes?.count ?? replicaCount }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
+        guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
+        guard var namespace = state.namespace(name) else {
+            guard !isUpdate else { throw .namespace(.notFound(name)) }
+            return try create(in: &state)
+        }
+        if isUpdate {
+            guard namespace.isReady else { throw .namespace(.notReady(name)) }
+            namespace.replicaCount = requestedCount ?? namespace.replicaCount
+            namespace.assign(to: try hosts(of: namespace, in: state))
+            state.set(namespace)
+        } else {
+            let hosts = Set(namespace.desiredReplicas.map(\.nodeName))
+            guard requestedCount ?? namespace.replicaCount == namespace.replicaCount,
+                nodes.map({ Set($0) == hosts }) ?? true
+            else { throw .namespace(.exists(name)) }
+        }
+        return NamespaceChange { $0.namespace = namespace }
+    }
+
+    private func create(in state: inout Keyspace) throws(Rejection) -> NamespaceChange {
+        guard state.coordination.count(RowKey(.namespace)) < Limits.namespaces else {
+            throw .namespace(.tooMany)
+        }
+        guard state.hasCapacity else { throw .coordination(.full) }
+        var namespace = Namespace()
+        (namespace.name, namespace.createdAt) = (name, state.lastTime)
+        namespace.replicaCount = requestedCount ?? (state.memberList.active.count >= 3 ? 3 : 1)
+        namespace.reset(to: try hosts(of: namespace, in: state))
+        namespace.group = state.nextGroupID()
+        // After a restore, the name may have been used between the backup and the failure.
+        namespace.continuesCounters =
+            state.coordination.remove(RowKey(.deletedNamespace, name)) || state.history.origin != nil
+        state.set(namespace)
+        return NamespaceChange { ($0.namespace, $0.isNew) = (namespace, true) }
+    }
+
+    private func hosts(of namespace: Namespace, in state: Keyspace) throws(Rejection) -> [ClusterMember] {
+        var placer = ReplicaPlacer(
+            members: state.memberList.active, namespaces: state.namespaces(), unreachable: unreachable)
+        guard let nodes else {
+            let chosen = placer.nodes(for: namespace, count: namespace.replicaCount)
+            guard chosen.count == namespace.replicaCount else {
+                throw .namespace(.tooFewNodes(available: chosen.count, full: placer.fullNodeCount))
+            }
+            return chosen
+        }
+        var named: [ClusterMember] = []
+        for name in nodes {
+            guard let member = state.memberList.member(named: name) else {
+                throw .namespace(.unknownNode(name))
+            }
+            let isHost = namespace.replica(on: member.id)?.isLeaving == false
+            guard isHost || !placer.isFull(member) else { throw .namespace(.nodeFull(name)) }
+            named.append(member)
+        }
+        return named.sorted { $0.id < $1.id }
+    }
+}
+
+/// Deletes a namespace. Its nodes then delete its data.
+package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
+    package static let code = ActionCode(121, 2)
+    package var name = ""
+    package init() {}
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) { try f.hidden(&name) }
+
+    package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
+        guard let namespace = state.namespace(name) else { throw .namespace(.notFound(name)) }
+        state.removeNamespace(name)
+        return NamespaceChange { $0.namespace = namespace }
+    }
+}
+
+/// Records that a namespace's Raft configuration matches this version of its desired replicas.
+package struct SettleNamespace: NamespaceAction {
+    package static let code = ActionCode(121, 3)
+    package var name = "", group = GroupID.first, version: UInt64 = 0
+    package init() {}
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&name)
+        try f.hidden(&group)
+        try f.hidden(&version)
+    }
+
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        nil  // Only the namespace's leader proposes this action.
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
+        guard var namespace = state.namespace(name), namespace.group == group else {
+            throw .namespace(.notFound(name))
+        }
+        if namespace.version == version, namespace.settledVersion < version {
+            let isNew = !namespace.isReady
+            (namespace.isReady, namespace.settledVersion) = (true, version)
+            // The group removes the old replicas when it adopts the next version.
+            if namespace.replicas.contains(where: \.isLeaving) { namespace.version += 1 }
+            namespace.replicas = namespace.desiredReplicas
+            for index in namespace.replicas.indices { namespace.replicas[index].isVoter = true }
+            state.set(namespace)
+            // Nodes may have joined while the namespace could not grow.
+            if isNew, namespace.replicas.count < namespace.replicaCount { state.repairNamespaces() }
+        }
+        return NamespaceChange { $0.namespace = namespace }
+    }
+}
+
+/// Copies a namespace's desired replicas from the catalogue into the member list of its own group, whose
+/// leader then changes the Raft configuration to match.
+package struct SetReplicas: NamespaceAction {
+    package static let code = ActionCode(121, 4)
+    private var list = ClusterMembers()
+    /// If set, the first such action advances the counters to values that are derived from this time.
+    private var countersFrom: WallTime?
+    package init() {}
+
+    /// `url` returns the peer URL of a node.
+    package init(_ namespace: Namespace, at time: WallTime, url: (NodeID) -> String) {
+        (list.version, list.lastNumber) = (namespace.version, namespace.lastReplicaID.rawValue)
+        list.all = namespace.replicas.map { replica in
+            var member = ClusterMember(id: replica.id, name: replica.nodeName, url: url(replica.node))
+            // A removal is final, but a move can be reverted until the catalogue has dropped the replica.
+            member.role = replica.isLeaving ? .learner : .voter
+            return member
+        }
+        countersFrom = namespace.continuesCounters ? max(time, namespace.createdAt) : nil
+    }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&list)
+        try f.hidden(&countersFrom)
+    }
+
+    package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
+        nil  // Only the namespace's leader proposes this action.
+    }
+
+    package func apply(in state: inout Keyspace, for request: RequestID) throws(Rejection) -> ClusterMembers {
+        guard list.version > state.memberList.version else { return state.memberList }
+        if let countersFrom, state.memberList.version == 0 {
+            state.advanceCounters(byClock: countersFrom.milliseconds, entropy: request.low)
+        }
+        state.setMembers(list)
+        return list
+    }
+}

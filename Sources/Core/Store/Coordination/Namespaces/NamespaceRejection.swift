@@ -1,0 +1,69 @@
+package import Primitives
+
+/// The reason that a change to a namespace, or to the nodes that host it, was rejected.
+public enum NamespaceRejection: Error, Sendable, Equatable {
+    /// No namespace has this name.
+    case notFound(String)
+    /// A namespace with this name exists, and has other settings.
+    case exists(String)
+    /// The namespace is still being created.
+    case notReady(String)
+    /// Fewer nodes can take a replica than were requested. The second value counts the nodes that are full.
+    case tooFewNodes(available: Int, full: Int)
+    /// No member has this name.
+    case unknownNode(String)
+    /// This node hosts the maximum number of replicas.
+    case nodeFull(String)
+    /// The cluster has the maximum number of namespaces.
+    case tooMany
+    /// The namespace could lose its quorum if `nodes` left the cluster. `unreachable` host its other
+    /// replicas.
+    case needsNodes(String, nodes: [String], unreachable: [String], isMoving: Bool)
+}
+
+extension NamespaceRejection: BinaryCodable {
+    var status: OutcomeStatus {
+        switch self {
+        case .notFound, .unknownNode: .notFound
+        case .exists, .notReady, .tooFewNodes, .needsNodes: .conflict
+        case .nodeFull, .tooMany: .full
+        }
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        switch self {
+        case .notFound(let name): writer.tagged(1, name)
+        case .exists(let name): writer.tagged(2, name)
+        case .notReady(let name): writer.tagged(3, name)
+        case .tooFewNodes(let available, let full): writer.tagged(4, available, full)
+        case .nodeFull(let node): writer.tagged(5, node)
+        case .tooMany: writer.byte(6)
+        case .unknownNode(let node): writer.tagged(8, node)
+        case .needsNodes(let name, let nodes, let unreachable, let isMoving):
+            writer.tagged(7, name, nodes, unreachable, isMoving)
+        }
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        switch try reader.byte() {
+        case 1: self = .notFound(try reader.next())
+        case 2: self = .exists(try reader.next())
+        case 3: self = .notReady(try reader.next())
+        case 4: self = .tooFewNodes(available: try reader.next(), full: try reader.next())
+        case 5: self = .nodeFull(try reader.next())
+        case 6: self = .tooMany
+        case 7:
+            self = .needsNodes(
+                try reader.next(), nodes: try reader.next(), unreachable: try reader.next(),
+                isMoving: try reader.next())
+        case 8: self = .unknownNode(try reader.next())
+        default: throw .malformed
+        }
+    }
+}
+
+extension Rejection {
+    static func namespace(_ rejection: NamespaceRejection) -> Rejection {
+        .coordination(.namespace(rejection))
+    }
+}

@@ -1,0 +1,84 @@
+// Decides who serves a request under `/ns/NAME/`, and redirects those for which this node has no replica.
+
+package import HTTP
+import JSON
+package import Primitives
+
+/// The part of the cluster to which a route belongs.
+package enum RouteScope: Sendable, Equatable {
+    /// Each namespace has its own resource at this path.
+    case namespace
+    /// A probe or the metrics of a namespace's replica, which must work before the namespace does.
+    case replica
+    /// All namespaces share the resource, so the prefix is ignored. A client then needs only one base URL.
+    case cluster
+    /// The resource exists only in the default namespace. Ignoring the prefix would suggest isolation.
+    case unsupported
+
+    private static let namespaced: Set<Substring> = [
+        "kv", "txn", "watch", "diff", "compact", "compaction", "requests", "leases", "locks", "elections",
+        "semaphores", "queues", "barriers", "groups", "tasks", "workers", "schedules", "jobs", "snapshots",
+        "cluster", "leader", "raft", "transitions", "verify",
+    ]
+
+    /// `path` is the path within the namespace.
+    package init(_ method: HTTP.Method, _ path: ArraySlice<UInt8>) {
+        if path.starts(with: "/kv/".utf8) {
+            self = .namespace
+            return
+        }
+        // Decode the path as the router does, so that an unusual spelling gets the same scope.
+        let segments = path.dropFirst().split(
+            separator: UInt8(ascii: "/"), maxSplits: 2, omittingEmptySubsequences: false
+        )
+        .prefix(2).map { String(decoding: PercentEncoding.decode($0) ?? [], as: UTF8.self)[...] }
+        self =
+            switch segments.first ?? "" {
+            case let first where Self.namespaced.contains(first): .namespace
+            case "readyz", "health", "metrics": .replica
+            case "members": method.isSafe ? .namespace : .unsupported
+            case "auth": ["quotas", "check", "whoami"].contains(segments.last) ? .namespace : .cluster
+            case "", "messages", "inbox", "participants", "broadcast", "events", "state", "peer", "api", "ui":
+                .unsupported
+            default: .cluster
+            }
+    }
+}
+
+extension HTTPAPI {
+    /// The header that lists the base URLs of a namespace's replicas in a redirect.
+    package static let replicasHeader: StaticString = "Parley-Replicas"
+
+    /// Returns the error for a request whose `Host` or `Origin` is not allowed; nil if they are.
+    package func hostProblem(of request: HTTP.Request) -> Problem? {
+        var traits = RequestTraits()
+        do throws(Problem) { try hosts.check(request, traits: &traits) } catch { return error }
+        return nil
+    }
+
+    /// Returns the timeout of a request that has not been routed yet.
+    package func timeout(of request: HTTP.Request) -> Instant.TimeAmount {
+        let prefix = "timeout=".utf8
+        let given = request.query.split(separator: UInt8(ascii: "&")).last { $0.starts(with: prefix) }
+        let timeout = given.flatMap { parseDuration(Array($0.dropFirst(prefix.count))) }
+        return min(timeout ?? settings.limits.timeout, settings.limits.maximumTimeout)
+    }
+
+    /// Redirects a request to the first of a namespace's replicas. `request` has the path within the
+    /// namespace, and `replicas` are base URLs that include the namespace.
+    package func redirect(
+        _ request: HTTP.Request, to replicas: [String], context: ResponseContext
+    ) -> HTTP.Response {
+        let traits = traits(of: request)
+        var response = json(status: 307, revision: context.revision, traits: traits, context: context) {
+            $0.beginObject()
+            $0.field("detail", "this node has no replica of the namespace: follow the redirect")
+            $0.field("replicas", replicas)
+            $0.endObject()
+        }
+        let query = request.query.isEmpty ? [] : [UInt8(ascii: "?")] + request.query
+        response.setField("Location", Array(replicas[0].utf8) + request.path + query)
+        response.setField(Self.replicasHeader, replicas.joined(separator: ", "))
+        return response
+    }
+}

@@ -1,0 +1,237 @@
+import Consensus
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+
+/// Opens, runs and closes the namespace replicas that the catalogue assigns to this node.
+final class NamespaceHost: EnvironmentAccess {
+    /// The poller token of a replica's mailbox is this value plus its group ID.
+    private static let firstToken: UInt64 = 1 << 32
+    /// The interval at which replicas adopt changed URLs, and failed ones are opened again.
+    private static let reconcileInterval = Instant.TimeAmount.seconds(1)
+    /// Creating a data directory blocks the event loop, so consecutive ones are this far apart.
+    private static let openInterval = Instant.TimeAmount.milliseconds(20)
+    /// The interval at which a replica that waits for the root replica checks again.
+    private static let waitInterval = Instant.TimeAmount.milliseconds(100)
+    private static let reopenDelay = Instant.TimeAmount.seconds(5)
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let peerConnections: PeerConnections
+    /// The namespaces by name, as of the root replica's last turn.
+    private(set) var catalogue: [String: Namespace] = [:]
+    private(set) var replicas: [NamespaceReplica] = []
+    /// The closed replicas whose threads have not ended yet.
+    private var closing: [NamespaceReplica] = []
+    /// Why replicas that are assigned to this node could not be opened.
+    private(set) var failures: [ReplicaDirectory: String] = [:]
+    private var retryTimes: [ReplicaDirectory: Instant] = [:]
+    private var nextReconcile = Instant.zero
+    private var isCatalogueStale = true
+    private var accessVersion: UInt64 = 0
+    /// Called when the catalogue has been read again.
+    var onCatalogueChanged: () -> Void = {}
+
+    init(root: RootReplica, peerConnections: PeerConnections) {
+        (environment, self.root, self.peerConnections) = (root.environment, root, peerConnections)
+    }
+
+    func replica(of group: GroupID) -> NamespaceReplica? { replicas.first { $0.directory.group == group } }
+
+    /// Returns the directory of this node's replica of a namespace; nil if the node has none.
+    func directory(of namespace: Namespace) -> ReplicaDirectory? {
+        namespace.replica(on: memberList.localID).map {
+            ReplicaDirectory(group: namespace.group, replica: $0.id, in: configuration.dataDirectory)
+        }
+    }
+
+    func catalogueChanged() { isCatalogueStale = true }
+
+    func setAddresses(_ addresses: RootReplica.Addresses, of node: NodeID) {
+        root.addresses[node] = addresses
+        if !replicas.isEmpty { nextReconcile = .zero }
+    }
+
+    // MARK: Event loop
+
+    /// Opens the replicas that have data, before the first turn. They do not wait for the root group.
+    func prepare(on poller: borrowing Poller) {
+        ReplicaDirectory.removeLeftovers(in: configuration.dataDirectory)
+        reconcile(on: poller)
+    }
+
+    var deadline: Instant {
+        var deadline = root.needsTurn ? .zero : nextReconcile
+        for replica in replicas { deadline = min(deadline, replica.deadline) }
+        return deadline
+    }
+
+    func handle(_ event: Poller.Ready) {
+        guard event.token >= Self.firstToken else { return }
+        replica(of: GroupID(event.token - Self.firstToken))?.drainMailbox()
+    }
+
+    /// Follows the catalogue. Called after the root replica's turn.
+    func followRoot(on poller: borrowing Poller) {
+        root.needsTurn = false
+        if isCatalogueStale || nextReconcile <= now { reconcile(on: poller) }
+        guard !replicas.isEmpty else { return }
+        if environment.isStopping { for replica in replicas { replica.drain() } }
+        if accessVersion != root.accessVersion {
+            accessVersion = root.accessVersion
+            for replica in replicas { replica.wake() }
+        }
+    }
+
+    /// Runs the turns of the replicas that have input or are due.
+    func runReplicas() {
+        for replica in replicas where replica.deadline <= now {
+            replica.finishTurn()
+            if let failure = replica.environment.failure {
+                environment.failure = "namespace \(replica.namespace.name): \(failure)"
+            }
+            // While the node shuts down, a drained replica stays open, because its peers need its vote.
+            if replica.isDrained, !environment.isStopping { nextReconcile = .zero }
+        }
+    }
+
+    var isDrained: Bool { replicas.allSatisfy(\.isDrained) }
+
+    func close() {
+        for replica in replicas { replica.close() }
+        for replica in replicas + closing { replica.join() }
+        (replicas, closing) = ([], [])
+    }
+
+    // MARK: Reconciliation
+
+    private func reconcile(on poller: borrowing Poller) {
+        let hasChanged = isCatalogueStale
+        if hasChanged {
+            let namespaces = root.core.node.replica.keyspace.namespaces()
+            let previous = catalogue
+            catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
+            if catalogue != previous { root.persistCommitIndex() }
+            isCatalogueStale = false
+            onCatalogueChanged()
+        }
+        nextReconcile = .never
+        guard !environment.isStopping else { return }
+        // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
+        let isTrusted = root.core.outOfService == nil && !root.core.node.isRemoved
+        var assigned: [ReplicaDirectory: Namespace] = [:]
+        for namespace in catalogue.values {
+            if let directory = directory(of: namespace) { assigned[directory] = namespace }
+        }
+        if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval }
+        if !isTrusted { assigned = [:] }
+        let hasClosed = updateReplicas(assigned, on: poller)
+        failures = failures.filter { assigned[$0.key] != nil }
+        retryTimes = retryTimes.filter { now < $0.value }
+        if isTrusted, hasChanged || hasClosed { deleteObsoleteDirectories() }
+        openMissing(assigned, on: poller)
+        environment.replicaCount = 1 + replicas.count
+        peerConnections.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
+    }
+
+    /// Passes the catalogue to the open replicas, and closes those that are not needed. Returns whether any
+    /// was closed.
+    private func updateReplicas(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller)
+        -> Bool
+    {
+        for replica in replicas {
+            if let namespace = assigned[replica.directory] {
+                replica.update(namespace)
+            } else {
+                replica.drain()
+            }
+            guard replica.isDrained else { continue }
+            // A thread that copies a backup may keep the mailbox open for much longer.
+            poller.remove(number: replica.mailbox.wakeup.descriptor.number)
+            replica.close()
+            closing.append(replica)
+        }
+        replicas.removeAll(where: \.isDrained)
+        let closed = closing.filter { $0.hasClosed() }
+        for replica in closed { replica.join() }
+        closing.removeAll { replica in closed.contains { $0 === replica } }
+        if !closing.isEmpty { nextReconcile = now + Self.openInterval }
+        return !closed.isEmpty
+    }
+
+    private func isInUse(_ directory: ReplicaDirectory) -> Bool {
+        (replicas + closing).contains { $0.directory == directory }
+    }
+
+    private func deleteObsoleteDirectories() {
+        let lastGroup = root.core.node.replica.keyspace.lastGroupID
+        for directory in ReplicaDirectory.all(in: configuration.dataDirectory) {
+            guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
+                !isInUse(directory)
+            else { continue }
+            do {
+                try directory.delete(of: memberList.cluster)
+                report(.notice("deleted \(directory.path): its namespace was deleted or has moved"))
+            } catch {
+                report(.warning("can't delete \(directory.path), which is no longer used: \(error)"))
+            }
+        }
+    }
+
+    private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
+        var hasCreated = false
+        for (directory, namespace) in assigned.sorted(by: { $0.key.group < $1.key.group }) {
+            guard replica(of: directory.group) == nil, retryTimes[directory] == nil, !isInUse(directory)
+            else { continue }
+            // A sole replica has no peer that could reveal that the node's data is an old copy. The root
+            // replica abstains until its own peers have ruled that out.
+            if namespace.replicas.count == 1, root.core.node.replica.raft.abstains {
+                nextReconcile = min(nextReconcile, now + Self.waitInterval)
+                continue
+            }
+            if !directory.exists {
+                // Wait for the current catalogue. An old one could say that the group has yet to bootstrap.
+                guard root.core.node.replica.currentAsOf != nil, !hasCreated else {
+                    nextReconcile = min(
+                        nextReconcile, now + (hasCreated ? Self.openInterval : Self.waitInterval))
+                    continue
+                }
+                guard namespace.voters.map(\.id) != [directory.replica] else {
+                    fail(
+                        directory, namespace,
+                        "its data directory is missing, and no other replica has the data")
+                    continue
+                }
+                hasCreated = true
+            }
+            open(directory, namespace, on: poller)
+        }
+    }
+
+    private func open(_ directory: ReplicaDirectory, _ namespace: Namespace, on poller: borrowing Poller) {
+        do {
+            let replica = try NamespaceReplica(namespace, in: directory, root: root)
+            do {
+                let token = Self.firstToken + directory.group.rawValue
+                try poller.add(replica.mailbox.wakeup.descriptor, token: token, for: .read)
+            } catch {
+                replica.close()
+                replica.join()
+                throw error
+            }
+            replicas.append(replica)
+            failures[directory] = nil
+            report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
+        } catch {
+            fail(directory, namespace, (error as? StartError)?.message ?? "\(error)")
+        }
+    }
+
+    private func fail(_ directory: ReplicaDirectory, _ namespace: Namespace, _ reason: String) {
+        retryTimes[directory] = now + Self.reopenDelay
+        guard failures.updateValue(reason, forKey: directory) != reason else { return }
+        report(.warning("namespace \(namespace.name): can't open this node's replica: \(reason)"))
+    }
+}

@@ -1,0 +1,214 @@
+import API
+import Consensus
+import HTTP
+import NodeCore
+import Platform
+import Primitives
+import Replication
+import Store
+import WAL
+
+/// One replica of a namespace. It consists of the same components as the root replica, without those that
+/// belong to the process, and takes its turns within the event loop's turn.
+final class NamespaceReplica: EnvironmentAccess {
+    /// The longest time between turns. Some components do periodic work without a deadline.
+    private static let maxSleep = Instant.TimeAmount.milliseconds(500)
+    private static let openingPhases = TurnPhase.allCases.prefix { $0 != .timers }
+    private static let closingPhases = TurnPhase.allCases.drop { $0 != .timers }
+
+    let environment: NodeEnvironment
+    let directory: ReplicaDirectory
+    let components: NodeComponents
+    let mailbox: Mailbox<NodeInput>
+    let mirror: AccessMirror
+    private let root: RootReplica
+    private let scheduler = TurnScheduler()
+    private let locator: ReplicaLocator
+    private let placement: PlacementFollower
+    private let threads: ReplicaThreads
+    /// Holds the lock on the directory.
+    private let lock: DataDirectory<PosixDisk>
+    private var inputs: [NodeInput] = []
+    private var isInTurn = false
+    private var nextTurn = Instant.zero
+    /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
+    private var hasOutput = false
+
+    /// Opens the replica's data directory, or creates it, and starts its threads.
+    init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica) throws {
+        let configuration = root.configuration.forReplica(of: namespace.name, in: directory)
+        let cluster = Namespace.clusterID(of: namespace.group, in: root.memberList.cluster)
+        var settings = RestoreSettings(
+            configuration, cluster: cluster, localID: directory.replica, voters: namespace.founders)
+        (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
+        settings.replicaLimits.entryCacheBytes = min(
+            settings.replicaLimits.entryCacheBytes, root.environment.memoryBudget.limit / 256)
+        try Files.createDirectory(ReplicaDirectory.parent(in: root.configuration.dataDirectory))
+        try Files.syncDirectory(root.configuration.dataDirectory)
+        let seed = Entropy.seed()
+        var restored = try restore(settings, disk: PosixDisk(), seed: seed, now: Clock.now())
+        let replica = restored.takeReplica()
+        let members = MemberList(
+            cluster: cluster, localID: directory.replica, members: Self.members(of: namespace, replica))
+        let environment = NodeEnvironment(
+            configuration: configuration, memberList: members,
+            report: Self.logger(for: namespace.name, root.environment.report))
+        for note in restored.notes { environment.report(.warning(note)) }
+        let eligibility = VoteEligibility(
+            localID: members.localID, peers: members.peers.map(\.id), voterState: restored.voterState,
+            newDisk: restored.newDisk, at: environment.now)
+        let queues = try ReplicaQueues()
+        let locator = try ReplicaLocator(
+            environment: environment, namespace: namespace, root: root, reports: queues.mailbox)
+        let core = ReplicaCore(
+            environment: environment, replica: consume replica, eligibility: eligibility, seed: seed)
+        if namespace.isReady { core.assumeBootstrapped() }
+
+        var process = root.process
+        (process.queues, process.peerChannel, process.faultControl) = (queues, locator, nil)
+        process.persistedLevel = restored.directory.level
+        process.backupWriter = BackupOwner.writer(
+            of: directory.path, salt: restored.directory.identity?.salt ?? 0)
+        let components = NodeComponents(
+            core: core, process: process, scheduler: scheduler, host: .init(root: root, locator: locator))
+        let mirror = AccessMirror(services: components.services, root: root, namespace: namespace.name)
+        let placement = PlacementFollower(
+            services: components.services, root: root, namespace: namespace)
+        components.authenticator.authority = mirror
+        mirror.register(with: scheduler)
+        placement.register(with: scheduler)
+        components.services.permissions.assessAuthState()
+        try components.operations.serviceState.restore()
+
+        let threads = ReplicaThreads(queues)
+        let store = restored.checkpoints
+        let lock = restored.directory
+        do {
+            try threads.start(
+                log: restored.log, store: store, api: components.services.responder.nativeAPI,
+                environment: environment, diskDelay: root.process.faultControl?.diskDelay)
+        } catch {
+            threads.stop()
+            throw error
+        }
+        (self.environment, self.directory, self.components) = (environment, directory, components)
+        (self.mirror, self.root, self.locator, self.placement) = (mirror, root, locator, placement)
+        (mailbox, self.threads) = (queues.mailbox, threads)
+        self.lock = lock
+    }
+
+    /// Returns the group's members according to its own state and the catalogue, either of which may be
+    /// behind.
+    private static func members(of namespace: Namespace, _ replica: borrowing Replica) -> [ClusterMember] {
+        var members = replica.members
+        for assigned in namespace.replicas where !members.contains(where: { $0.id == assigned.id }) {
+            guard !replica.hasRemoved(assigned.id) else { continue }
+            members.append(ClusterMember(id: assigned.id, name: assigned.nodeName, url: ""))
+        }
+        return members.sorted { $0.id < $1.id }
+    }
+
+    /// Names the namespace in log messages, and drops the events that describe the node as a whole.
+    private static func logger(
+        for name: String, _ report: @escaping @Sendable (NodeLogEvent) -> Void
+    ) -> @Sendable (NodeLogEvent) -> Void {
+        { event in
+            switch event {
+            case .warning(let text): report(.warning("namespace \(name): \(text)"))
+            case .notice(let text), .transition(let text): report(.notice("namespace \(name): \(text)"))
+            case .request: report(event)
+            case .listening, .member, .leader, .level, .stopping: break
+            }
+        }
+    }
+
+    var core: ReplicaCore { components.services.core }
+    var namespace: Namespace { placement.namespace }
+
+    /// Whether clients should use this replica. One that is joining or has left has no current data.
+    var acceptsClients: Bool {
+        let isVoter = core.node.replica.raft.configuration.isVoter(memberList.localID)
+        return isVoter && !core.node.isRemoved && !environment.isStopping && core.outOfService == nil
+    }
+
+    func update(_ namespace: Namespace) {
+        if namespace != placement.namespace { nextTurn = .zero }
+        placement.namespace = namespace
+        locator.update(namespace)
+    }
+
+    // MARK: Turns
+
+    var deadline: Instant {
+        if isInTurn || mirror.hasResults { return .zero }
+        return hasOutput ? min(nextTurn, scheduler.nextDeadline) : nextTurn
+    }
+
+    /// Begins a turn, if none has begun. Every input to the components must follow this call.
+    func wake() {
+        guard !isInTurn else { return }
+        (isInTurn, environment.now) = (true, max(now, root.now))
+        environment.replicaCount = root.environment.replicaCount
+        components.services.clocks.updateWallTime()
+        for phase in Self.openingPhases { scheduler.run(phase) }
+    }
+
+    func finishTurn() {
+        wake()
+        for phase in Self.closingPhases { scheduler.run(phase) }
+        isInTurn = false
+        hasOutput =
+            components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
+            || !components.operations.downloads.isEmpty
+        nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep)
+    }
+
+    func drainMailbox() {
+        wake()
+        mailbox.drain(into: &inputs)
+        for index in inputs.indices { components.inputRouter.route(inputs[index]) }
+        inputs.removeAll(keepingCapacity: true)
+    }
+
+    func route(_ request: Request, on handle: RequestHandle) {
+        wake()
+        components.requestRouter.route(request, on: handle)
+    }
+
+    func requestClosed(_ handle: RequestHandle) {
+        wake()
+        scheduler.requestClosed(handle)
+    }
+
+    func requestDrained(_ handle: RequestHandle) {
+        wake()
+        components.hostedReplica.watches.reportUnsent(on: handle)
+    }
+
+    // MARK: Stopping
+
+    /// Transfers leadership, ends streams and finishes the requests in flight.
+    func drain() {
+        guard !environment.isStopping else { return }
+        wake()
+        components.shutdown.requestStop()
+    }
+
+    var isDrained: Bool { components.shutdown.isDrained }
+
+    /// Asks the threads to stop, and disconnects the clients that still wait for a response.
+    func close() {
+        let transport = components.services.transport
+        for (handle, _) in components.services.inFlight.all where transport.isWaiting(handle) {
+            transport.close(handle)
+        }
+        mirror.cancel()
+        locator.stop()
+        threads.requestStop()
+    }
+
+    func hasClosed() -> Bool { threads.haveEnded() }
+
+    /// Waits for the threads after ``close()``.
+    func join() { threads.stop() }
+}

@@ -1,0 +1,82 @@
+import Platform
+import Primitives
+import Store
+import WAL
+
+/// The data directory of a namespace's replica: `groups/GROUP-REPLICA` in the node's data directory.
+struct ReplicaDirectory: Hashable {
+    /// The suffix of a directory whose files are being removed.
+    private static let deletedSuffix = ".deleted"
+
+    let path: String
+    let group: GroupID
+    let replica: NodeID
+
+    init(group: GroupID, replica: NodeID, in dataDirectory: String) {
+        (self.group, self.replica) = (group, replica)
+        path = "\(Self.parent(in: dataDirectory))/\(group.rawValue)-\(replica.rawValue)"
+    }
+
+    static func parent(in dataDirectory: String) -> String { dataDirectory + "/groups" }
+
+    /// Returns the replica directories that exist.
+    static func all(in dataDirectory: String) -> [ReplicaDirectory] {
+        ((try? Files.list(parent(in: dataDirectory))) ?? []).compactMap { name in
+            let numbers = name.split(separator: "-", omittingEmptySubsequences: false).map { UInt64($0) }
+            guard numbers.count == 2, let group = numbers[0], let replica = numbers[1] else { return nil }
+            return ReplicaDirectory(group: GroupID(group), replica: NodeID(replica), in: dataDirectory)
+        }
+    }
+
+    /// Whether the directory has been initialized. One that can't be read counts as initialized, so that
+    /// opening it reports the cause.
+    var exists: Bool {
+        do { return try DataDirectory.owner(of: path, on: PosixDisk()) != nil } catch { return true }
+    }
+
+    /// Returns whether the catalogue proves that the replica is no longer needed. Being unknown is no proof,
+    /// because this node's copy of the catalogue may be behind.
+    func isObsolete(in namespaces: some Sequence<Namespace>, lastGroup: GroupID) -> Bool {
+        guard let namespace = namespaces.first(where: { $0.group == group }) else {
+            return group <= lastGroup
+        }
+        return replica <= namespace.lastReplicaID && !namespace.replicas.contains { $0.id == replica }
+    }
+
+    /// Deletes the directory in the background, unless it has data of another cluster than `cluster`.
+    func delete(of cluster: ClusterID) throws {
+        let owner = try DataDirectory.owner(of: path, on: PosixDisk())
+        guard owner == nil || owner?.cluster == Namespace.clusterID(of: group, in: cluster) else {
+            throw DataDirectoryError.foreign(path: path, reason: "it has data of another cluster")
+        }
+        // Rename it first, so that a crash can't leave half a replica.
+        try Files.rename(path, to: path + Self.deletedSuffix)
+        try Self.removeInBackground(path + Self.deletedSuffix)
+    }
+
+    /// Finishes the deletions that a crash or a shutdown interrupted.
+    static func removeLeftovers(in dataDirectory: String) {
+        let parent = parent(in: dataDirectory)
+        for name in (try? Files.list(parent)) ?? [] where name.hasSuffix(deletedSuffix) {
+            try? removeInBackground("\(parent)/\(name)")
+        }
+    }
+
+    private static func removeInBackground(_ path: String) throws(SystemError) {
+        _ = try startThread(named: "delete", owning: path) { try? Files.removeRecursively($0) }
+    }
+}
+
+extension NodeConfiguration {
+    /// Returns the settings of a replica that this node hosts.
+    func forReplica(of namespace: String, in directory: ReplicaDirectory) -> NodeConfiguration {
+        var configuration = self
+        (configuration.namespace, configuration.dataDirectory) = (namespace, directory.path)
+        configuration.scheduledBackups = scheduledBackups?.inSubdirectory("ns-\(namespace)")
+        // The cluster has agreed on this level, whatever `--max-level` says.
+        configuration.maxFormatLevel = max(maxFormatLevel, .namespaces)
+        // A node may host dozens of replicas, and each preallocates two segments.
+        configuration.logLimits = WAL.Limits(segmentBytes: 8 << 20)
+        return configuration
+    }
+}

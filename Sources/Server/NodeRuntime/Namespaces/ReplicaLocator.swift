@@ -1,0 +1,105 @@
+import FaultInjection
+import PeerTransport
+import Platform
+import Primitives
+import Store
+
+/// Connects a namespace's replica to its peers, with the URLs, addresses and credentials that the root
+/// replica has for their nodes.
+///
+/// Each replica has its own transport, so a busy group does not delay the heartbeats of another, and a closed
+/// connection concerns exactly one group.
+final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
+    /// The header that names the Raft group of a peer request. Requests for the root group have none.
+    static let groupHeader = "Parley-Group"
+
+    let environment: NodeEnvironment
+    private let root: RootReplica
+    private let transport: PeerTransport
+    private var namespace: Namespace
+    /// What the transport has been given.
+    private var addresses: [NodeID: RootReplica.Addresses] = [:]
+    private var keyringVersion: Int
+
+    init(
+        environment: NodeEnvironment, namespace: Namespace, root: RootReplica, reports: Mailbox<NodeInput>
+    ) throws {
+        (self.environment, self.namespace, self.root) = (environment, namespace, root)
+        keyringVersion = root.process.gate.keyring.version
+        transport = try root.process.makeTransport(Self.headers(namespace, environment, root)) {
+            reports.deliver(.peer($0))
+        }
+        update(namespace)
+    }
+
+    private static func headers(_ namespace: Namespace, _ environment: NodeEnvironment, _ root: RootReplica)
+        -> [String]
+    {
+        var members = root.memberList
+        members.advertise(members.localMember.baseURL(of: namespace.name), for: members.localID)
+        return peerHeaders(environment.configuration, members, root.process.gate.keyring)
+            + ["\(groupHeader): \(namespace.group.rawValue)"]
+    }
+
+    func stop() { transport.stop() }
+
+    func post(_ command: PeerCommand) -> Bool {
+        let version = root.process.gate.keyring.version
+        if version != keyringVersion,
+            transport.post(.setHeaders(headers: Self.headers(namespace, environment, root)))
+        {
+            keyringVersion = version
+        }
+        switch command {
+        case .send(let peer, _, _, _), .fetch(_, let peer, _, _, _):
+            return !isPartitioned(from: peer) && transport.post(command)
+        default: return transport.post(command)
+        }
+    }
+
+    /// Whether an injected fault blocks the request to a peer or its response.
+    private func isPartitioned(from peer: NodeID) -> Bool {
+        guard let control = root.process.faultControl, let node = memberList.member(peer)?.node else {
+            return false
+        }
+        let local = root.memberList.localID
+        return control.table.isBlocked(local, node, at: now) || control.table.isBlocked(node, local, at: now)
+    }
+
+    func membersChanged(previousPeers _: [MemberList.Member], moved _: [MemberList.Member]) {
+        update(namespace)
+    }
+
+    func relocate(_ peer: NodeID) {
+        // The root replica may never contact that node itself, because followers don't contact each other.
+        guard let node = memberList.member(peer)?.node, root.memberList.member(node) != nil else { return }
+        root.locator.relocate(node)
+    }
+
+    /// Adopts the catalogue's entry, and the current location of each replica's node.
+    func update(_ namespace: Namespace) {
+        self.namespace = namespace
+        for member in memberList.members {
+            guard let node = node(of: member) else { continue }
+            environment.memberList.locate(member.id, on: node, clientURL: node.baseURL(of: namespace.name))
+            guard let found = root.addresses[node.id], found != addresses[member.id],
+                transport.post(
+                    .setAddresses(peer: member.id, authority: found.authority, addresses: found.all))
+            else { continue }
+            addresses[member.id] = found
+        }
+    }
+
+    private func node(of member: MemberList.Member) -> MemberList.Member? {
+        if let replica = namespace.replicas.first(where: { $0.id == member.id }) {
+            return root.memberList.member(replica.node)
+        }
+        // The group knows a replica that this node's copy of the catalogue does not list yet, or any more.
+        return root.memberList.members.first { $0.url == member.url || $0.committedURL == member.url }
+    }
+}
+
+extension MemberList.Member {
+    /// Returns the base URL at which clients reach a namespace on this member.
+    func baseURL(of namespace: String) -> String { "\(clientURL)/ns/\(namespace)" }
+}
