@@ -214,7 +214,8 @@ let package = Package(
         tests(
             "NodeRuntime",
             [
-                "NodeCore", "API", "Clocks", "Consensus", "FaultInjection", "Gossip", "HTTP", "HTTPServer",
+                "NodeCore", "API", "Clocks", "Consensus", "Curl", "FaultInjection", "Gossip", "HTTP",
+                "HTTPServer",
                 "Links", "Diagnostics", "PeerTransport",
                 "Platform", "Primitives", "Replication", "Cryptography", "Store", "WAL", "WatchProtocol",
                 "Watches",

@@ -7,7 +7,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 15s
   mem_limit: 1g
-  pids_limit: 256
+  pids_limit: 2048
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]

@@ -17,7 +17,7 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 15s
   mem_limit: 1g
-  pids_limit: 256
+  pids_limit: 2048
   cap_drop: [ALL]
   logging:
     driver: json-file

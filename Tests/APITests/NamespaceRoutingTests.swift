@@ -23,7 +23,8 @@ import Testing
         #expect(
             Set(shared.map { String($0.pattern.split(separator: "/").first ?? "") }) == [
                 "alerts.yaml", "audit", "auth", "clock", "dashboard.json", "detector", "doctor", "faults",
-                "gossip", "help", "info", "livez", "ns", "openapi.json", "problems", "spec", "startupz",
+                "gossip", "help", "info", "livez", "ns", "openapi.json", "placement", "problems", "spec",
+                "startupz",
                 "version",
             ])
     }

@@ -24,6 +24,12 @@ private func namespace(_ change: (inout NamespaceStats) -> Void) -> NamespaceSta
     return stats
 }
 
+private func placement(_ change: (inout PlacementStats) -> Void) -> PlacementStats {
+    var stats = PlacementStats()
+    change(&stats)
+    return stats
+}
+
 private func consistency(_ change: (inout ConsistencyStats) -> Void) -> ConsistencyStats {
     var stats = ConsistencyStats()
     change(&stats)
@@ -164,6 +170,11 @@ private func gone(_ peer: inout MembershipStats.Peer, _ response: MembershipStat
                 destination: "/backups", interval: minute, failure: nil, age: minute, uptime: day,
                 retentionFailure: "AccessDenied"), [.backupRetentionFailed]
         ),
+        (placement { _ in }, []),
+        (placement { $0.isPaused = true }, [.placementBlocked]),
+        (placement { $0.suspendsRepairs = true }, [.placementBlocked]),
+        (placement { $0.stalledDrains = ["n4"] }, [.placementBlocked]),
+        (placement { $0.inOneZone = ["orders"] }, [.sharedZone]),
         (namespace { _ in }, []),
         (namespace { $0.unreachable = ["n3"] }, [.namespaceDegraded]),
         (namespace { $0.unreachable = ["n2", "n3"] }, [.namespaceUnavailable]),

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds docker/Dockerfile and runs docker/compose.yaml with a real container engine that is started for this alone,
-# in a network namespace of its own, then puts compose-check.sh and workers-check.sh to the three nodes; and
+# in a network namespace of its own, then puts compose-check.sh, workers-check.sh and hosts-check.sh to it; and
 # secure-check.sh runs docker/secure.yaml beside them. Needs root, some 6 GB and the tool next to the repository; says
 # so and passes over it otherwise. Debian's packages of the engine stay installed.
 # ENGINE and COMPOSE_V2 are the tool's; with STATE=FOLDER KEEP_IMAGES=1 the next run finds the images there.
@@ -33,7 +33,7 @@ finish() { # whatever the tool did not get to when it was cut short
 trap finish EXIT
 mkdir -p "$state" "$work/tmp"
 # In the background, so that a signal reaches the tool at once and leaves it time to clean up.
-checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash compose-check.sh && bash workers-check.sh && bash secure-check.sh"
+checks="export TMPDIR=$(printf %q "$work/tmp"); cd $(printf %q "$here"); bash compose-check.sh && bash workers-check.sh && bash hosts-check.sh && bash secure-check.sh"
 CHECK=$checks STATE=$state \
     timeout --kill-after=120 "${LIMIT:-2700}" bash "$tool" "$repository" &
 tool_pid=$!

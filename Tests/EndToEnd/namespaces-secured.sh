@@ -14,7 +14,7 @@ up_all() {
     wait_ready
 }
 parley() { "$PARLEY_BIN" "$@" --endpoints "$(url 1)"; }
-as() { curl -s -m 15 --location-trusted -H "Authorization: Bearer $1" "${@:2}"; }
+as() { curl -s -m 15 -H "Authorization: Bearer $1" "${@:2}"; }
 code() { "$@" | jq -r .code; }
 has_ended() { ! kill -0 "$1" 2>/dev/null; }
 restore() { "$PARLEY_BIN" restore "${@:2}" --name "n$1" --data-dir "$WORK/n$1" --cluster "$(cluster)" --cluster-name "$name"; }
@@ -35,7 +35,8 @@ parley auth enable >/dev/null
 check "enabling authentication ends an anonymous watch in a namespace" within 5 has_ended "$stream"
 same "and rejects anonymous requests" unauthenticated "$(code curl -s "$(url 1)/ns/shop/kv/cart/1")"
 same "which do not learn where a namespace is" 401 "$(status "$(url 2)/ns/solo/kv/k")"
-same "or whether it exists" 401 "$(status "$(url 2)/ns/nowhere/kv/k")"
+rejection() { curl -si -m 15 "$(url 2)/ns/$1/kv/k" | grep -iv '^date\|revision'; }
+same "or whether it exists" "$(rejection solo)" "$(rejection nowhere)"
 
 parley role set shop --allow 'read,write,watch=shop/kv:cart/*' --allow acquire=shop/locks >/dev/null
 parley role set default-only --allow 'admin=*' >/dev/null
@@ -63,6 +64,35 @@ same "peer routes of a namespace are closed" 403 "$(status -H 'Parley-Group: 2' 
 as "$alice" -o /dev/null -X PUT "$(url 2)/ns/shop/kv/cart/2" -d pears
 same "the audit log names the namespace" "shop cart/2" \
     "$(as "$PARLEY_AUTH_TOKEN" "$(url 2)/audit?user=alice" | jq -r '[.items[] | select(.method == "PUT")][-1] | .namespace + " " + .name')"
+
+# Relaying and shards
+parley ns create parts --shards 3 --nodes n1 >/dev/null
+parley role set parts --allow 'read,write,watch=parts/kv:mine/*' --allow acquire=solo/locks:job >/dev/null
+parley user set carol --role parts >/dev/null
+carol=$(token '{"user":"carol"}')
+for n in 1 2 3 4 5 6; do parley put --ns parts "mine/$n" x >/dev/null && parley put --ns parts "other/$n" x >/dev/null; done
+same "a merged list has only the permitted keys" "$(seq -f mine/%g 6 | xargs)" "$(as "$carol" "$(url 2)/ns/parts/kv" | jq -r '.items[].key' | xargs)"
+same "as has a merged watch" 6 "$(as "$carol" "$(url 2)/ns/parts/watch?from=1&wait=1s" | grep -c '"events"')"
+parley limit set carol --requests 1 >/dev/null
+same "a merged request counts once against a rate limit" "200 429" \
+    "$(for _ in 1 2; do status -H "Authorization: Bearer $carol" "$(url 2)/ns/parts/kv"; echo; done | xargs)"
+parley limit remove carol >/dev/null
+same "both need a user" "401 401" "$(status "$(url 2)/ns/parts/kv") $(status "$(url 2)/ns/parts/watch")"
+same "the relay route is closed to users" 403 "$(status -H "Authorization: Bearer $carol" "$(url 1)/peer/relay" -d x)"
+curl -sN -m 60 -H "Authorization: Bearer $carol" -X POST "$(url 2)/ns/solo/locks/job/acquire?owner=c&ttl=3s&hold" >"$WORK/hold" &
+PID[99]=$!
+within 5 grep -qs renewed_at "$WORK/hold"
+same "the replica audits a relayed write" "carol 127.0.0.1" \
+    "$(as "$PARLEY_AUTH_TOKEN" "$(url 1)/audit?user=carol" | jq -r '[.items[] | select(.method == "POST")][-1] | .user + " " + .address')"
+parley ns set solo --nodes n3 >/dev/null
+is_renewed() { [ "$(grep -c renewed_at "$WORK/hold")" -ge 7 ]; }
+check "a hold moves with only the lock's permission" within 15 is_renewed
+end TERM 99
+parley ns set solo --nodes n1 >/dev/null
+parley ns delete parts --confirm parts >/dev/null
+is_back() { [ "$(parley ns show solo | jq -r .state)" = ready ]; }
+within 15 is_back
+
 parley quota set --ns shop cart/ --bytes 100 >/dev/null
 same "a namespace has its own quotas" quota_exceeded "$(code as "$alice" -X PUT "$(url 1)/ns/shop/kv/cart/3" -d "$(seq 100)")"
 parley limit set alice --requests 1 >/dev/null
@@ -79,6 +109,9 @@ check "with the reason" grep -q unauthenticated "$WORK/revoked"
 
 # Backups
 fence=$(as "$PARLEY_AUTH_TOKEN" -X POST "$(url 1)/ns/shop/locks/l/acquire?owner=me" | jq .token)
+parley ns create gone --replicas 1 >/dev/null
+parley backup --ns gone "$WORK/gone.parley" >/dev/null
+parley ns delete gone --confirm gone >/dev/null
 parley backup "$WORK/all.parley" >/dev/null
 same "a backup is a tar archive of all namespaces" "default.parley shop.parley solo.parley" "$(tar tf "$WORK/all.parley" | xargs)"
 check "which can be verified" grep -qx 'namespace shop: 2 keys' <("$PARLEY_BIN" backup verify "$WORK/all.parley")
@@ -102,6 +135,8 @@ tar -xf "$WORK/all.parley" -C "$WORK"
 check "restoring the default namespace alone names the missing ones" grep -q 'shop, solo' <(restore 1 "$WORK/default.parley" 2>&1 || true)
 check "swapped files are detected" grep -q "is that of 'solo'" \
     <(restore 1 "$WORK/default.parley" --namespace "shop=$WORK/solo.parley" --without-namespace solo 2>&1 || true)
+check "so is the file of a deleted namespace" grep -q "earlier or later namespace" \
+    <(restore 1 "$WORK/default.parley" --namespace "shop=$WORK/gone.parley" --without-namespace solo 2>&1 || true)
 restore 1 - <"$WORK/all.parley" >/dev/null
 restore 2 "$WORK/all.parley" >/dev/null
 restore 3 "$WORK/default.parley" --namespace "shop=$WORK/shop.parley" --namespace "solo=$WORK/solo.parley" >/dev/null
@@ -112,6 +147,6 @@ same "with authentication" 401 "$(status "$(url 2)/ns/shop/kv/cart/1")"
 same "and later changes of permissions" apples "$(as "$(token '{"user":"alice"}')" "$(url 3)/ns/shop/kv/cart/1")"
 check "fencing tokens do not repeat" test "$(as "$PARLEY_AUTH_TOKEN" -X POST "$(url 1)/ns/shop/locks/m/acquire?owner=me" | jq .token)" -gt "$((fence + 1000000))"
 parley ns set solo --nodes n2 >/dev/null
-is_on_n2() { [ "$(status -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" "$(url 2)/ns/solo/kv/k")" = 200 ]; }
+is_on_n2() { [ "$(status -H "Authorization: Bearer $PARLEY_AUTH_TOKEN" -H 'Prefer: redirect' "$(url 2)/ns/solo/kv/k")" = 200 ]; }
 check "a restored namespace can move" within 30 is_on_n2
 check "and its replicas agree" parley verify --ns shop

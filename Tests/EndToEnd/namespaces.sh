@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Namespaces on three voters and two learners: isolation, redirects, failures, moves, deletion and bad input.
+# Namespaces on three voters and two learners: isolation, routing, failures, moves, deletion and bad input.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 up() { if [ "$1" -le 3 ]; then start "$1" --enable-faults; else start "$1" --enable-faults --join "$(url 1)" --as learner; fi; }
@@ -21,10 +21,8 @@ is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
 
 for i in 1 2 3; do up "$i"; done
 wait_ready
-up 4
-up 5
-within 30 is_ready 4
-within 30 is_ready 5
+for i in 4 5; do up "$i" && within 30 is_ready "$i"; done
+parley placement set --pause >/dev/null
 
 # Creation and isolation
 same "a namespace is created" 201 "$(status -X PUT "$(url 1)/ns/a" --json '{"nodes":["n1","n2","n3"]}')"
@@ -38,9 +36,7 @@ for i in 1 2 3 4 5; do
     same "n$i serves each namespace's own value" "in-a in-b in-default in-default" \
         "$(for path in /ns/a /api/v1/ns/b /ns/default ''; do call "$(url "$i")$path/kv/k"; echo; done | xargs)"
 done
-same "a node without a replica redirects" 307 "$(status "$(url 4)/ns/a/kv/k")"
-same "and names all replicas" 3 "$(header Parley-Replicas "$(url 4)/ns/a/kv/k" | grep -o '/ns/a' | wc -l)"
-same "the command line follows it" in-a "$(AT=$(url 4) PARLEY_NS=a parley get k)"
+same "the command line works through a node without a replica" in-a "$(AT=$(url 4) PARLEY_NS=a parley get k)"
 same "Location keeps the prefix" /ns/a/kv/new "$(header Location -X PUT "$(url 1)/ns/a/kv/new" -d 1)"
 check "and so does Link" grep -q '^</ns/a/kv?' <<<"$(header Link "$(url 1)/ns/a/kv?limit=1")"
 same "a lock of the same name is independent, and a child command stays in the namespace" in-a \

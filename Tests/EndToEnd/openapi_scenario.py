@@ -231,7 +231,13 @@ def namespaces():
             break
         time.sleep(0.1)
     call("PATCH /ns/scenario", {"replicas": 1})
+    call("PATCH /members/n1", {"drain": False})
+    call("PATCH /placement", {"paused": False})
+    call("GET /placement")
     call("DELETE /ns/scenario?confirm=scenario")
+    call("PUT /ns/sharded", {"shards": 2, "depth": 1})
+    call("GET /ns/sharded")
+    call("DELETE /ns/sharded?confirm=sharded")
 
 
 def users():

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Twelve nodes with four namespaces must serve and hold three times as much as three nodes with one. Each node is
-# limited to a tenth of a core by a cgroup, so that all fit on two cores. Needs root.
+# Twelve nodes with four shards must serve three times the puts of three nodes with one. Each node is limited to a
+# tenth of a core by a cgroup, so that all fit on two cores. Needs root.
 # shellcheck source=Tests/EndToEnd/lib.sh
 . "$(dirname "$0")/lib.sh"
 controller=/sys/fs/cgroup/cpu
@@ -15,59 +15,63 @@ limit() { # limit NODE MICROSECONDS: its CPU time per 100 ms
     echo "${PID[$1]}" >"$cgroup-$1/cgroup.procs"
 }
 limit_all() { local i; for i in "${!PID[@]}"; do limit "$i" "$1"; done; }
+parley() { PARLEY_ENDPOINTS=$(url 1) "$PARLEY_BIN" "$@"; }
 is_ready() { [ "$(status "$(url "$1")/readyz")" = 200 ]; }
-leader_url() { curl -fsL -m 10 "$(url 1)/ns/$1/leader" | jq -r .url; }
-puts() { # puts NAMESPACE...: the puts per second of all together, with 192 connections to each leader
-    local name pids=()
-    for name; do
-        "$PARLEY_BIN" bench put --json --connections 192 --duration 10s --endpoints "$(leader_url "$name")" >"$WORK/bench-$name" &
+join() { local i; for i; do start "$i" --join "$(url 1)" --as host; within 30 is_ready "$i"; done; }
+leader_url() { get "$1/leader" | jq -r .url; }
+prefix_in() { # prefix_in URL: a key prefix that belongs to this shard
+    local n=0
+    until [ "$(status "$1/kv/p$n/x")" = 404 ] || [ "$n" = 200 ]; do n=$((n + 1)); done
+    echo "p$n/"
+}
+puts() { # puts PREFIX=ENDPOINTS...: the puts per second of all together, with 192 connections for each
+    local target pids=()
+    limit_all 10000
+    : >"$WORK/bench"
+    for target; do
+        "$PARLEY_BIN" bench put --json --no-load --connections 192 --warm-up 2s --duration 10s \
+            --prefix "${target%%=*}" --endpoints "${target#*=}" >>"$WORK/bench" &
         pids+=($!)
     done
     wait "${pids[@]}"
-    for name; do cat "$WORK/bench-$name"; done | jq -s 'map(.requests_per_second) | add | floor'
+    limit_all 100000
+    jq -s 'map(.requests_per_second) | add | floor' "$WORK/bench"
 }
-fill() { # fill NAMESPACE: imports keys of 1 KiB until a node stays full, and prints their number
-    local batch=0 failures=0 value
-    value=$(head -c 1024 /dev/zero | tr '\0' x)
-    while [ "$failures" -lt 3 ]; do
-        seq $((batch * 1000)) $((batch * 1000 + 999)) | sed "s/.*/{\"key\":\"fill\/&\",\"value\":\"$value\"}/" >"$WORK/batch"
-        if [ "$(status -L "$(url 1)/ns/$1/kv" -H 'Content-Type: application/x-ndjson' --data-binary "@$WORK/batch")" = 200 ]; then
-            batch=$((batch + 1)) failures=0
-        else
-            failures=$((failures + 1))
-            sleep 1
-        fi
+measure() { # measure SHARDS: sets `direct` for clients of the shards' leaders, and `random` for clients of all nodes
+    local name=s$1 shard base prefix i all='' to_leaders=() to_all=() depth=()
+    [ "$1" = 1 ] || depth=(--depth 1)
+    parley ns create "$name" --shards "$1" "${depth[@]}" >/dev/null
+    for i in "${!PID[@]}"; do all+=",$(url "$i")/ns/$name"; done
+    sleep 3
+    for ((shard = 0; shard < $1; shard++)); do
+        base=$(url 1)/ns/$name
+        [ "$1" = 1 ] || base+=.$shard
+        prefix=$(prefix_in "$base")
+        to_leaders+=("$prefix=$(leader_url "$base")") to_all+=("$prefix=${all#,}")
     done
-    echo $((batch * 1000))
+    direct=$(puts "${to_leaders[@]}") random=$(puts "${to_all[@]}")
+    say "${#PID[@]} nodes, $1 shards: $direct puts per second at the leaders, $random through all nodes"
+    parley ns delete "$name" --confirm "$name" >/dev/null
 }
-create() { "$PARLEY_BIN" ns create "$1" --endpoints "$(url 1)" >/dev/null; leader_url "$1" >/dev/null; }
-delete() { "$PARLEY_BIN" ns delete "$1" --confirm "$1" --endpoints "$(url 1)" >/dev/null; }
 
-start_all --memory-limit 256MiB
-wait_ready
-create a
-limit_all 10000
-three=$(puts a)
-limit_all 100000
-delete a
-create small
-small=$(fill small)
-delete small
-
-for i in $(seq 4 12); do
-    start "$i" --memory-limit 256MiB --join "$(url 1)" --as learner
-    within 30 is_ready "$i"
+clusters=()
+for first in 1 4 7 10; do
+    NODES="$first $((first + 1)) $((first + 2))"
+    start_all
+    wait_ready
+    clusters+=("p/=$(leader_url "$(url "$first")")")
 done
-for name in a b c d; do create "$name"; done
-limit_all 10000
-twelve=$(puts a b c d)
-limit_all 100000
-for name in a b c d; do delete "$name"; done
-for name in e f g h; do create "$name"; done
-large=0
-for name in e f g h; do large=$((large + $(fill "$name"))); done
+separate=$(puts "${clusters[@]}")
+say "four separate clusters: $separate puts per second"
+for i in $(seq 4 12); do end KILL "$i"; rm -r "$WORK/n$i"; done
 
-say "puts per second: $three with 3 nodes, $twelve with 12; keys: $small with 3 nodes, $large with 12"
-check "twelve nodes serve three times the puts" test "$twelve" -ge $((3 * three))
-check "and hold three times the keys" test "$large" -ge $((3 * small))
-check "no node was killed" kill -0 "${PID[@]}"
+NODES="1 2 3"
+measure 1
+three=$direct
+join 4 5 6
+measure 2
+join 7 8 9 10 11 12
+measure 4
+check "twelve nodes serve three times the puts of three" test "$direct" -ge $((3 * three))
+check "and 80 % of four separate clusters" test $((10 * direct)) -ge $((8 * separate))
+check "through all nodes, half of either" test $((2 * random)) -ge $((3 * three)) -a $((20 * random)) -ge $((8 * separate))

@@ -143,6 +143,8 @@ let samples: [Sample] = [
                         DigestReport(node: NodeID(2), status: $0, isOutOfService: $0 == .missed)
                     }, majority: 5))),
         bytes: hex("6e 04 030709 01 0500000000000000 05 020001 020003 020104 020005 020006 0500000000000000")),
+    Sample(description: "quiesce", message: .quiesce, bytes: hex("6f")),
+    Sample(description: "wake", message: .wake, bytes: hex("70")),
 ]
 
 /// The trace of the examples in the Recommendation.

@@ -42,7 +42,7 @@ struct BenchCommand: ParsableCommand {
 
             The token and the TLS files come from the environment: PARLEY_AUTH_TOKEN or \
             PARLEY_TOKEN_FILE, PARLEY_CA, PARLEY_CLIENT_CERT and PARLEY_CLIENT_KEY. To measure a \
-            namespace, give the URLs of its replicas, such as http://n4:7071/ns/orders.
+            namespace, give URLs such as http://n4:7071/ns/orders; those of its replicas save a hop.
             """)
 
     @Argument(help: ArgumentHelp("The operations to measure. (default: all)", valueName: "operation"))

@@ -24,6 +24,7 @@ package let clientCommands: [CommandGroup] = [
         name: "Cluster",
         subcommands: [
             DoctorSubcommand.self, StatusCommand.self, Members.self, NamespaceSubcommand.self,
+            PlacementSubcommand.self,
             LeaderCommand.self, Transfer.self,
             GossipSubcommand.self, VerifySubcommand.self,
             SpecSubcommand.self, TransitionsSubcommand.self,

@@ -208,7 +208,8 @@ extension Table {
     static let namespaces = Table(
         noun: "namespace",
         columns: [
-            ("NAME", "name"), ("STATE", "state"), ("REPLICAS", "replicas"), ("NODES", "nodes"),
+            ("NAME", "name"), ("STATE", "state"), ("SHARDS", "shards"), ("REPLICAS", "replicas"),
+            ("NODES", "nodes"),
             ("JOINING", "joining"), ("LEAVING", "leaving"),
         ])
     static let quotas = Table(

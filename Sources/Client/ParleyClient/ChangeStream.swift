@@ -33,8 +33,8 @@ public final class ChangeStream {
     private let baseRequest: ParleyRequest
     /// Whether the stream reports a lock's states, always starting with the current one.
     private let watchesLockState: Bool
-    /// The first revision not yet delivered; nil while the stream must start with a snapshot.
-    private var nextRevision: UInt64?
+    /// The first change not yet delivered; nil while the stream must start with a snapshot.
+    private var next: WatchPosition?
     /// The `wait` parameter of the next request. A node counts as failed if its response has not ended after
     /// this time plus `timeout`.
     private var waitTime = ChangeStream.shortWait
@@ -49,16 +49,22 @@ public final class ChangeStream {
 
     /// Watches the keys that `query` selects, as in `GET /watch`. Starts at `revision`, or with the current
     /// items if it is nil. The stream fails after all endpoints have failed for `timeout`.
-    public init(
+    public convenience init(
         _ query: [(name: String, value: String?)], from revision: UInt64?, endpoints: [Endpoint],
+        timeout: Instant.TimeAmount
+    ) { self.init(query, at: revision.map { .revision($0) }, endpoints: endpoints, timeout: timeout) }
+
+    /// Like ``init(_:from:endpoints:timeout:)``, but can also start at a position in a sharded namespace.
+    public init(
+        _ query: [(name: String, value: String?)], at position: WatchPosition?, endpoints: [Endpoint],
         timeout: Instant.TimeAmount
     ) {
         precondition(!endpoints.isEmpty, "a client needs an endpoint")
         self.endpoints = endpoints
         self.timeout = timeout
         baseRequest = ParleyRequest("GET", "/watch", query: query)
-        nextRevision = revision
-        if revision == nil { waitTime = Self.snapshotWait }
+        next = position
+        if position == nil { waitTime = Self.snapshotWait }
         watchesLockState = false
     }
 
@@ -122,13 +128,13 @@ public final class ChangeStream {
     }
 
     /// Sends one request and reads its lines.
-    private func run(at endpoint: Endpoint, isRedirected: Bool = false, _ body: (Line) -> Bool)
+    private func run(at endpoint: Endpoint, _ body: (Line) -> Bool)
         throws(ClientError) -> RequestOutcome
     {
         var watchRequest = baseRequest
         watchRequest.query.append(("wait", "\(waitTime.milliseconds)ms"))
         if !watchesLockState {
-            watchRequest.query.append(nextRevision.map { ("from", "\($0)") } ?? ("snapshot", nil))
+            watchRequest.query.append(next.map { ("from", "\($0)") } ?? ("snapshot", nil))
         }
         var request = CurlRequest("GET", endpoint.url + watchRequest.target)
         request.headers += endpoint.credentials
@@ -136,12 +142,12 @@ public final class ChangeStream {
         var input: [UInt8] = []
         var end: Result<RequestOutcome, ClientError>?
         var lastLine: ContinuousClock.Instant?
-        let first = nextRevision
+        let first = next
         var hasData = false
         // If data arrived but no complete snapshot or revision did, the request's `wait` parameter cut the
         // response short. Increase it for the next request.
         defer {
-            if nextRevision != first {
+            if next != first {
                 waitTime = Self.shortWait
             } else if hasData {
                 waitTime = min(waitTime * 4, Self.maxWait)
@@ -168,7 +174,7 @@ public final class ChangeStream {
                 input.removeFirst(start)
                 // If `wait` was increased and a revision has now been completed, end this request and return
                 // to the short wait. A long wait delays the detection of an unresponsive node.
-                if end == nil, waitTime > Self.shortWait, nextRevision != first { end = .success(.completed) }
+                if end == nil, waitTime > Self.shortWait, next != first { end = .success(.completed) }
                 return end == nil && input.count < Self.lineLimit
             }
         } catch {
@@ -185,13 +191,7 @@ public final class ChangeStream {
         let fields = response.headers.map { (name: $0.name.lowercased(), value: $0.value) }
         let rejection = ParleyResponse(
             status: response.status, headers: fields, body: input, endpoint: endpoint)
-        guard let replicas = rejection.replicas else { return .rejected(Problem(rejection)) }
-        var outcome = RequestOutcome.failed(ParleyResponse.noReplicaReason)
-        for replica in isRedirected ? [] : replicas {
-            outcome = try run(at: replica, isRedirected: true, body)
-            guard case .failed = outcome else { break }
-        }
-        return outcome
+        return .rejected(Problem(rejection))
     }
 
     /// Passes a line to `body`, unless the line is an error. Returns the request's outcome, or nil if the
@@ -217,14 +217,41 @@ public final class ChangeStream {
 
     /// Updates the revision from which the stream resumes, based on a received line.
     private func recordPosition(_ json: JSONValue) {
-        if let bookmark = json.number("bookmark") { nextRevision = max(nextRevision ?? 0, bookmark + 1) }
+        if let position = json.text("position") { return next = .shards(position) }
+        if let bookmark = json.number("bookmark") {
+            if case .revision(let known)? = next, known > bookmark { return }
+            next = .revision(bookmark + 1)
+        }
         if let revision = json.number("revision"), json["events"] != nil, json["more"] == nil {
-            nextRevision = revision + 1
+            next = .revision(revision + 1)
+        }
+    }
+}
+
+/// Where a watch starts.
+public enum WatchPosition: Sendable, Equatable, CustomStringConvertible {
+    /// At this revision.
+    case revision(UInt64)
+    /// At the opaque `position` of a list or a watch that spans the shards of a namespace.
+    case shards(String)
+
+    /// The value of the `from` parameter.
+    public var description: String {
+        switch self {
+        case .revision(let revision): "\(revision)"
+        case .shards(let position): position
         }
     }
 }
 
 extension ClusterClient {
+    /// Returns the position from which a watch sees every later change, also in a sharded namespace.
+    public mutating func watchPosition() throws(ClientError) -> WatchPosition {
+        let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))
+        if let position = try response.json().text("position") { return .shards(position) }
+        return .revision(try response.json().requiredNumber("revision", in: response) + 1)
+    }
+
     /// Returns the store's current revision. A watch that starts at the following revision misses no change.
     public mutating func revision() throws(ClientError) -> UInt64 {
         let response = try sendChecked(ParleyRequest("GET", "/kv", query: [("prefix", ""), ("count", nil)]))

@@ -96,8 +96,7 @@ public enum TransportResult: Sendable {
     case failed(reason: String, mayHaveArrived: Bool)
 }
 
-/// Sends one request to one endpoint. It may follow the redirect to a namespace's replica, but never repeats
-/// a request that may have been executed.
+/// Sends one request to one endpoint, and never repeats a request that may have been executed.
 public protocol Transport {
     /// Sends the request and waits up to `timeout` for the response, and up to `connectTimeout` for the
     /// connection.

@@ -9,6 +9,8 @@ struct Leadership: Sendable {
     /// The peers, in ascending order, without the leader itself.
     var peers: [Progress]
     var nextHeartbeat: Instant
+    /// The number of periodic heartbeats, counted only in a large cluster.
+    var heartbeatCount: Int64 = 0
     /// Whether the commit index must be recomputed, because something that it depends on has changed.
     var mayCommit = true
     var reads = ReadRounds()

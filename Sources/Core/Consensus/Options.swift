@@ -19,6 +19,14 @@ extension Raft {
         /// How long a follower waits before it starts a pre-vote when the leader's connections have closed.
         public var disconnectDelay: Range<Instant.TimeAmount> =
             .milliseconds(1) ..< .milliseconds(50)
+        /// The heartbeat interval and the election timeout while the group is quiescent.
+        public var quiescentHeartbeatInterval: Instant.TimeAmount { heartbeatInterval * 70 }
+        var quiescentElectionTimeout: Range<Instant.TimeAmount> {
+            quiescentHeartbeatInterval * 2..<quiescentHeartbeatInterval * 4
+        }
+        /// A leader with more peers than this sends its learners only every few heartbeats, and none for
+        /// reads.
+        public var maxPeersWithAllHeartbeats = 8
         /// The minimum time between two leadership transfers that this node starts because its network link
         /// is saturated.
         public var saturationCooldown: Instant.TimeAmount = .seconds(300)

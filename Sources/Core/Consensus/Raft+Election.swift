@@ -28,7 +28,7 @@ extension Raft {
         if role == .leader { return true }
         if isPlanted(.forgetsLiveLeader) { return false }
         guard leader != nil, let leaderContact else { return false }
-        return now - leaderContact < options.electionTimeout.lowerBound
+        return now - max(leaderContact, wokeAt) < options.electionTimeout.lowerBound
     }
 
     /// Thesis, figure 3.1: "If election timeout elapses without receiving AppendEntries RPC from current

@@ -57,7 +57,7 @@ extension Raft {
         // "The leader needs to make sure it hasn't been superseded by a newer leader of which it is unaware.
         // It issues a new round of heartbeats and waits for their acknowledgments from a majority of the
         // cluster."
-        sendHeartbeats(into: &effects)
+        sendHeartbeats(isPeriodic: false, into: &effects)
         finishReads(into: &effects)
     }
 

@@ -148,10 +148,20 @@ extension Raft {
         send(.heartbeat(heartbeat), to: peer.id, into: &effects)
     }
 
-    /// Sends every peer a heartbeat that carries the latest ReadIndex round number.
-    mutating func sendHeartbeats(into effects: inout [Effect]) {
+    /// Sends the peers a heartbeat that carries the latest ReadIndex round number. In a large cluster, a
+    /// learner gets only every few periodic ones, which is still once per election timeout.
+    mutating func sendHeartbeats(isPeriodic: Bool, into effects: inout [Effect]) {
         guard let count = leadership?.peers.count else { return }
-        for peerIndex in 0..<count { sendHeartbeat(to: peerIndex, into: &effects) }
+        guard count > options.maxPeersWithAllHeartbeats else {
+            for peerIndex in 0..<count { sendHeartbeat(to: peerIndex, into: &effects) }
+            return
+        }
+        let ratio = options.electionTimeout.lowerBound.nanoseconds / options.heartbeatInterval.nanoseconds
+        if isPeriodic { leadership?.heartbeatCount += 1 }
+        let isLearnersTurn = isPeriodic && (leadership?.heartbeatCount ?? 0) % max(1, ratio - 1) == 0
+        for peerIndex in 0..<count where isLearnersTurn || leadership?.peers[peerIndex].isLearner == false {
+            sendHeartbeat(to: peerIndex, into: &effects)
+        }
     }
 
     /// Handles the leader's deadline.
@@ -166,19 +176,21 @@ extension Raft {
         guard hasQuorum else {
             return enter(.follower, term, nil, because: .quorumLost, at: now, into: &effects)
         }
-        let nextHeartbeat = now + options.heartbeatInterval
+        let nextHeartbeat =
+            now + (isQuiescent ? options.quiescentHeartbeatInterval : options.heartbeatInterval)
         leadership?.nextHeartbeat = nextHeartbeat
-        sendHeartbeats(into: &effects)
+        sendHeartbeats(isPeriodic: true, into: &effects)
         resumeTransfer(into: &effects)
     }
 
     private func hasQuorumContact(at now: Instant) -> Bool {
         guard let leadership else { return false }
+        let timeout = isQuiescent ? options.quiescentElectionTimeout : options.electionTimeout
         return configuration.quorum.isReached { node in
             if node == id { return true }
             guard let peerIndex = leadership.peerIndex(of: node) else { return false }
             let contact = leadership.peers[peerIndex].lastContact ?? leadership.since
-            return now - contact < options.electionTimeout.upperBound
+            return now - max(contact, wokeAt) < timeout.upperBound
         }
     }
 }

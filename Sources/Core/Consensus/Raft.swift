@@ -74,6 +74,10 @@ public struct Raft: Sendable {
     var peerStates: [(node: NodeID, recollection: LastKnownPeerState)] = []
     /// Whether the election deadline was set because the leader's connections have closed.
     var isLeaderDisconnected = false
+    /// Whether the timeouts are stretched because the group is idle.
+    public internal(set) var isQuiescent = false
+    /// When the node last stopped being quiescent.
+    var wokeAt = Instant.zero
     /// The checkpoint that is being fetched, and its source.
     var fetch: (reference: SnapshotReference, from: NodeID)?
     /// The reads that this follower forwards to its leader. Invariant: empty unless the node is a follower
@@ -328,7 +332,7 @@ extension Raft {
         if changed {
             for token in forwardedReads.removeAll() { effects.append(.readFailed(token: token)) }
             leaderContact = nil
-            isLeaderDisconnected = false
+            (isLeaderDisconnected, isQuiescent) = (false, false)
             leaderMatchIndex = .zero
         }
         if newTerm > term {

@@ -34,6 +34,8 @@ package struct Finding: Sendable, Equatable {
         case noVote = "no_vote"
         case namespaceUnavailable = "namespace_unavailable"
         case namespaceDegraded = "namespace_degraded"
+        case placementBlocked = "placement_blocked"
+        case sharedZone = "shared_zone"
         case linkCut = "link_cut"
         case datagramsLost = "datagrams_lost"
         case diskSlow = "disk_slow"

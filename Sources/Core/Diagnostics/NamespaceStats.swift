@@ -40,7 +40,7 @@ package struct NamespaceStats: DiagnosticCheck {
                 .namespaceDegraded, .warning,
                 "The namespace \(name) has \(voters.count) of \(requestedReplicas) replicas, because the "
                     + "cluster has too few nodes.", evidence, effect: "It tolerates fewer failures.",
-                next: "parley serve --join \(reporter.url)  # on another machine")
+                next: "parley serve --join \(reporter.url) --as host  # on another machine")
         }
         let detail =
             "\(unreachable.count) of the \(voters.count) replicas of the namespace \(name) "

@@ -19,6 +19,8 @@ public struct Request: Sendable {
     public let minorVersion: UInt8
     /// Whether the connection may be reused after the response.
     public let keepsAlive: Bool
+    /// Whether the node that relayed the request has already checked its authority against the allowed hosts.
+    public var isHostVerified = false
     /// The raw request line and header lines, which the stored offsets point into.
     let head: [UInt8]
     let lines: [FieldLine]
@@ -56,26 +58,33 @@ public struct Request: Sendable {
     ) {
         let bytes = Array(target.utf8)
         let mark = bytes.firstIndex(of: UInt8(ascii: "?")) ?? bytes.endIndex
+        self.init(
+            method: method, path: Array(bytes[..<mark]), query: Array(bytes[mark...].dropFirst()),
+            fields: fields.map { (ArraySlice($0.name.utf8), ArraySlice($0.value.utf8)) }, body: body)
+    }
+
+    /// Creates a request without a connection. No field's name or value may be longer than 65,535 bytes.
+    public init(
+        method: Method, path: [UInt8], query: [UInt8],
+        fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)], body: [UInt8]
+    ) {
         var head: [UInt8] = []
         var lines: [FieldLine] = []
         var authority = 0..<0
         for (name, value) in fields {
-            let start = head.count
-            head += name.utf8
-            let valueStart = head.count
-            head += value.utf8
             lines.append(
                 FieldLine(
-                    start: UInt32(start), nameCount: UInt16(valueStart - start),
-                    valueOffset: UInt16(valueStart - start), valueCount: UInt16(head.count - valueStart)))
-            if name.utf8.elementsEqual("host".utf8, by: { lowerCase($0) == $1 }) {
-                authority = valueStart..<head.count
+                    start: UInt32(head.count), nameCount: UInt16(name.count), valueOffset: UInt16(name.count),
+                    valueCount: UInt16(value.count)))
+            head += name
+            head += value
+            if name.elementsEqual("host".utf8, by: { lowerCase($0) == $1 }) {
+                authority = (head.count - value.count)..<head.count
             }
         }
         self.init(
-            method: method, path: Array(bytes[..<mark]), query: Array(bytes[mark...].dropFirst()),
-            minorVersion: 1,
-            keepsAlive: true, head: head, lines: lines, authority: authority)
+            method: method, path: path, query: query, minorVersion: 1, keepsAlive: true, head: head,
+            lines: lines, authority: authority)
         self.body = body
     }
 
@@ -102,6 +111,11 @@ public struct Request: Sendable {
         return values
     }
 
+    /// All header fields, in order.
+    public var fields: [(name: ArraySlice<UInt8>, value: ArraySlice<UInt8>)] {
+        lines.map { (head[Int($0.start)..<Int($0.start) + Int($0.nameCount)], value($0)) }
+    }
+
     /// Returns the number of fields with this name.
     public func countFields(named lowercaseName: StaticString) -> Int {
         lines.count { named(lowercaseName, $0) }
@@ -110,6 +124,18 @@ public struct Request: Sendable {
     /// The value of the first field with this name as text, or nil if there is none or it is not UTF-8.
     public func fieldText(_ lowercaseName: StaticString) -> String? {
         field(lowercaseName).flatMap { String(checked: $0) }
+    }
+
+    /// Returns a copy in which each named field has this value, or is absent if the value is nil. The names
+    /// must be in lower case.
+    public func replacingFields(_ changes: [(name: String, value: String?)]) -> Request {
+        let kept = fields.filter { field in
+            !changes.contains { field.name.elementsEqual($0.name.utf8) { lowerCase($0) == $1 } }
+        }
+        let added = changes.compactMap { name, value in
+            value.map { (ArraySlice(name.utf8), ArraySlice($0.utf8)) }
+        }
+        return Request(method: method, path: path, query: query, fields: kept + added, body: body)
     }
 
     private func named(_ name: StaticString, _ line: FieldLine) -> Bool {

@@ -27,6 +27,25 @@ public struct Response: Sendable {
         addField("Content-Type", contentType)
     }
 
+    /// Creates a response from the status and the field lines that another server sent. The framing fields
+    /// and malformed lines are dropped.
+    public init(status: Int, fieldLines: [UInt8]) {
+        self.init(status: status)
+        lines.reserveCapacity(fieldLines.count + 128)
+        nameFilter = .max
+        for var line in fieldLines.split(separator: UInt8(ascii: "\n")) {
+            if line.last == UInt8(ascii: "\r") { line.removeLast() }
+            guard let colon = line.firstIndex(of: UInt8(ascii: ":")), line[colon...].starts(with: ": ".utf8),
+                line.allSatisfy(isValueByte),
+                !Self.framingFields.contains(where: {
+                    line[..<colon].elementsEqual($0.utf8) { lowerCase($0) == $1 }
+                })
+            else { continue }
+            lines += line
+            appendLineEnd(to: &lines)
+        }
+    }
+
     /// Sets a field, replacing any with the same name. Control characters in the value are percent-encoded to
     /// prevent header injection (as in CVE-2022-3215).
     public mutating func setField(_ name: StaticString, _ value: String) {
@@ -134,7 +153,8 @@ public struct Response: Sendable {
         return 1 << UInt64((name.utf8CodeUnitCount &* 7 &+ Int(last)) & 63)
     }
 
-    private mutating func removeField(_ name: StaticString) {
+    /// Removes all fields with this name.
+    public mutating func removeField(_ name: StaticString) {
         guard nameFilter & Response.filterBit(for: name) != 0 else { return }
         let wanted = name.description.utf8
         var start = 0
@@ -149,8 +169,11 @@ public struct Response: Sendable {
         }
     }
 
+    private static let framingFields = [
+        "content-length", "transfer-encoding", "connection", "date", "server",
+    ]
+
     private func isFraming(_ name: StaticString) -> Bool {
-        let name = name.description.lowercased()
-        return ["content-length", "transfer-encoding", "connection", "date", "server"].contains(name)
+        Self.framingFields.contains(name.description.lowercased())
     }
 }

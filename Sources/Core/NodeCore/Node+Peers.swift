@@ -61,9 +61,12 @@ extension Node {
             acceptsHistory(of: envelope),
             links[index].record(envelope, at: now)
         else { return }
+        if replica.limits.quiescenceDelay != nil { recordActivity(in: envelope, now, wall) }
         for message in envelope.messages where !links[index].isStale(message, of: envelope.batch) {
             if case .digest(let message) = message {
                 receive(message, from: envelope.from, now, wall)
+            } else if case .quiesce = message {
+                receiveQuiesce(from: envelope.from, now, wall)
             } else {
                 step(.received(message, from: envelope.from), now, wall)
             }

@@ -45,6 +45,8 @@ public struct Node: Sendable {
     /// The state of the consistency check, which compares this node's state with the other replicas'.
     public internal(set) var consistency: ConsistencyState
 
+    var activity = Activity()
+
     /// Tracks the peers whose data comes from a different bootstrap or restore.
     var historyGuard = HistoryGuard()
 
@@ -81,16 +83,20 @@ public struct Node: Sendable {
     /// When ``NodeEvent/timeout`` is due.
     public var deadline: Instant {
         guard pending.isEmpty && replicaEffects.isEmpty else { return .zero }
-        var deadline = min(replica.deadline, fetching?.deadline ?? .never, consistency.deadline)
+        var deadline = min(replica.deadline, fetching?.deadline ?? .never)
+        if !replica.raft.isQuiescent { deadline = min(deadline, consistency.deadline) }
         if let rejoining, rejoining.proof == nil { deadline = min(deadline, rejoining.nextRequest) }
         if replica.raft.role == .leader { deadline = min(deadline, membershipChange.nextCheck) }
-        // Use indexes, because iterating would copy each link.
-        for index in links.indices { deadline = min(deadline, links[index].deadline) }
+        // Iterating, or calling a getter, would copy each link.
+        for index in links.indices where !links[index].held.isEmpty {
+            deadline = min(deadline, links[index].deadline)
+        }
         return deadline
     }
 
     /// Handles one event. Its effects are emitted at the end of the loop iteration.
     public mutating func step(_ event: NodeEvent, at now: Instant, wall: WallTime) {
+        if replica.limits.quiescenceDelay != nil, isActivity(event) { wake(at: now, wall: wall) }
         switch event {
         case .timeout:
             expireFetch(now, wall)
@@ -132,8 +138,9 @@ public struct Node: Sendable {
         checkDiskStall(now, wall)
         if replica.raft.role == .leader, now >= nextLinkCheck { checkLinkSaturation(now, wall) }
         if replica.keyspace.memberList.version > 0 { changeMembers(now, wall) }
-        if consistency.deadline <= now { advanceConsistency(now, wall) }
+        if consistency.deadline <= now, !replica.raft.isQuiescent { advanceConsistency(now, wall) }
         replica.endTurn(at: now, wall: wall, into: &replicaEffects)
+        if let delay = replica.limits.quiescenceDelay { updateQuiescence(after: delay, now, wall) }
         if replica.keyspace.memberList.version > 0 { updateLinks() }
         var index = 0
         // Loop by index, because performing an effect may append more effects.
@@ -145,7 +152,7 @@ public struct Node: Sendable {
         // Delay the responses to the peer requests of this event loop iteration until the iteration's disk
         // write is durable, so that they can carry the acknowledgements.
         for index in links.indices {
-            links[index].scheduleHeld(after: persistFor[index])
+            if !links[index].held.isEmpty { links[index].scheduleHeld(after: persistFor[index]) }
             persistFor[index] = 0
         }
         exchange(at: now)
@@ -182,7 +189,9 @@ public struct Node: Sendable {
             }
             persisting = (persist.sequence, min(persisting.since, now))
             pending.append(.log(.persist(persist)))
-        case .send(let message, let peer): send(message, to: peer, at: now, wall: wall)
+        case .send(let message, let peer):
+            send(message, to: peer, at: now, wall: wall)
+            if replica.raft.isQuiescent { markHeartbeat(message, to: peer, now, wall) }
         case .readLog(let replicate): pending.append(.log(.read(replicate)))
         case .checkpoint(let keyspace, let reference):
             pending.append(.checkpoint(.write(keyspace, reference)))

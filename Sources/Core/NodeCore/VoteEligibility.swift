@@ -57,6 +57,7 @@ public struct VoteEligibility: Sendable {
     /// Rules out a bootstrap, because the group is known to exist. A node without a vote catches up instead,
     /// even if all other data directories are empty too.
     public mutating func assumeBootstrapped(_ node: inout Node) {
+        if isPlanted(.bootstrapsGroupAgain) { return }
         guard let voterState = bootstrap?.voterState else { return }
         bootstrap = .replaced(localID: localID, voterState: voterState)
         node.rejoin()

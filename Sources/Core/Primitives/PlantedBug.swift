@@ -394,6 +394,21 @@ public enum PlantedBug: UInt8, CaseIterable, Sendable {
     case watchSplitsRevision
     /// W6: a resumed stream starts one revision too early.
     case watchResumesEarly
+
+    // MARK: Placement
+
+    /// P1: a node whose catalogue is behind deletes a replica that it does not know yet.
+    case deletesUnknownReplica
+    /// P1: a move is confirmed before the group's Raft configuration has changed.
+    case confirmsMoveEarly
+    /// P2: a group that has lost all of its directories is bootstrapped again, as an empty store.
+    case bootstrapsGroupAgain
+    /// P3: balancing moves a replica into a zone that has one already.
+    case balanceIgnoresZones
+    /// P4: a difference of one replica between two nodes causes a move, which then reverses it.
+    case balancesForever
+    /// P5: a follower keeps the long election timeout of a quiescent group after it wakes.
+    case wakeKeepsLongTimeout
 }
 
 #if PARLEY_PLANTED

@@ -16,6 +16,10 @@ public enum PeerMessage: Sendable, Equatable {
     case inbox(InboxMessage)
     /// A step in the comparison of the replicas' states.
     indirect case digest(DigestMessage)
+    /// Follows a leader's heartbeat if the group is idle and should stretch its timeouts.
+    case quiesce
+    /// The sender has work, so the group should use its usual timeouts.
+    case wake
 }
 
 /// Client writes forwarded to the leader by the node that received them.

@@ -68,6 +68,8 @@ public struct Replica: Sendable {
         public var freeingDelay = Instant.TimeAmount.seconds(60)
         /// The shortest time between two scheduled comparisons of the replicas' states; nil turns them off.
         public var digestInterval: Instant.TimeAmount? = .seconds(5)
+        /// How long the group must be idle before it quiesces; nil if it never does.
+        public var quiescenceDelay: Instant.TimeAmount?
 
         /// Creates the default limits.
         public init() {}
@@ -315,7 +317,7 @@ public struct Replica: Sendable {
             stepRaft(.transferLeadership(to: target), at: now, into: &effects)
         case .inbox(let note):
             effects.append(.deliver(note))
-        case .digest: break  // `Node` handles consistency check messages itself.
+        case .digest, .quiesce, .wake: break  // `Node` handles these itself.
         }
     }
 

@@ -82,6 +82,8 @@ extension PeerMessage {
             ])
         case .transfer(let target):
             .object([.init("type", .string("transfer")), .init("target", target?.json ?? .null)])
+        case .quiesce: .object([.init("type", .string("quiesce"))])
+        case .wake: .object([.init("type", .string("wake"))])
         case .digest(let message):
             .object([.init("type", .string("digest")), .init("summary", .string(message.summary))])
         case .inbox(let note):
@@ -112,7 +114,7 @@ extension PeerMessage {
             self = .forward(forward)
         case "transfer":
             self = .transfer(to: try fields.member("target").isNull ? nil : try fields.counter("target"))
-        case "note", "forward_refused", "digest":
+        case "note", "forward_refused", "digest", "quiesce", "wake":
             // These message types refer to a node's own internal requests, so it makes no sense to submit
             // them as hand-written JSON.
             throw .json("messages of type '\(type)' are shown as JSON but not accepted as JSON")

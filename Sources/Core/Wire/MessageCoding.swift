@@ -21,6 +21,8 @@ private enum Tag: UInt8 {
     case tracedForward = 36
     case tracedInbox = 37
     case digest = 110
+    case quiesce = 111
+    case wake = 112
 }
 
 extension PeerMessage {
@@ -36,7 +38,7 @@ extension PeerMessage {
         case .forwardRejected(let rejection): return 32 + 16 * rejection.requests.count
         case .inbox(let note):
             return 128 + note.body.count + (note.trace.map { $0.state.utf8.count + 32 } ?? 0)
-        case .transfer: return 16
+        case .transfer, .quiesce, .wake: return 16
         case .digest: return 128
         }
     }
@@ -64,6 +66,8 @@ extension PeerMessage {
         case .transfer(let target):
             writer.byte(Tag.transfer.rawValue)
             writer.counter(target ?? .zero)
+        case .quiesce: writer.byte(Tag.quiesce.rawValue)
+        case .wake: writer.byte(Tag.wake.rawValue)
         case .digest(let message):
             writer.byte(Tag.digest.rawValue)
             message.encode(into: &writer)
@@ -163,6 +167,8 @@ extension PeerMessage {
         case .transfer:
             let target = try reader.counter(NodeID.self)
             self = .transfer(to: target == .zero ? nil : target)
+        case .quiesce: self = .quiesce
+        case .wake: self = .wake
         case .digest: self = .digest(try DigestMessage(from: &reader))
         case .inbox, .tracedInbox:
             self = .inbox(
@@ -212,7 +218,8 @@ extension PeerMessage {
         case .readIndexResponse:
             let token = try reader.varint()
             return .readIndexResponse(token: token, index: try reader.bool() ? try reader.counter() : nil)
-        case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest:
+        case .forward, .forwardRejected, .inbox, .transfer, .tracedForward, .tracedInbox, .digest, .quiesce,
+            .wake:
             throw .malformed
         }
     }

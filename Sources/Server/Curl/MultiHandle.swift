@@ -33,6 +33,8 @@ public struct MultiHandle: ~Copyable {
         public var idleConnectionAge = Instant.TimeAmount.seconds(60)
         /// The maximum number of idle connections.
         public var idleConnections = 64
+        /// Whether responses are delivered in parts as they arrive. Such a request is never sent twice.
+        package var streamsResponses = false
 
         /// Creates the default settings.
         public init() {}
@@ -47,6 +49,16 @@ public struct MultiHandle: ~Copyable {
         package let body: [UInt8]
         /// The value of `Content-Range`, for a ranged GET.
         public let contentRange: String?
+        /// The rest of a streamed response.
+        package var lastPart: Part?
+    }
+
+    /// The next part of a streamed response.
+    package struct Part: Sendable {
+        /// The status and the raw head, in the first part only.
+        package var head: (status: Int, lines: [UInt8])?
+        package var body: [UInt8] = []
+        package init() {}
     }
 
     private let multi: UnsafeMutableRawPointer
@@ -58,6 +70,7 @@ public struct MultiHandle: ~Copyable {
     private var capacity = 8
     private var slotCount = 0
     private var free: [Int] = []
+    private let ready = StreamSink.ReadySlots()
 
     /// Creates a handle without transfers.
     public init(_ settings: Settings) {
@@ -102,7 +115,7 @@ public struct MultiHandle: ~Copyable {
     /// Otherwise the URL's host must be numeric, because a DNS lookup in libcurl could block and stall all
     /// transfers.
     public mutating func post(
-        _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.TimeAmount,
+        _ url: String, via address: String? = nil, body: [UInt8], timeout: Instant.TimeAmount?,
         responseLimit: Int,
         at now: Instant
     ) -> Int {
@@ -135,6 +148,21 @@ public struct MultiHandle: ~Copyable {
         slots[slot].easy.set(CURLOPT_RANGE, "\(range.lowerBound)-\(range.upperBound)")
         begin(slot, at: now)
         return slot
+    }
+
+    /// Removes and returns the next part of any streamed response. A transfer pauses when too many of its
+    /// bytes have not been passed to ``acknowledge(_:in:at:)``.
+    package mutating func takePart() -> (slot: Int, part: Part)? {
+        while let slot = ready.slots.popLast() {
+            if let part = slots[slot].takePart() { return (slot, part) }
+        }
+        return nil
+    }
+
+    package mutating func acknowledge(_ count: Int, in slot: Int, at now: Instant) {
+        guard slots[slot].sink?.acknowledge(count) == true else { return }
+        callbackState.pointee.now = now
+        curl_easy_pause(slots[slot].easy.pointer, 0)
     }
 
     /// Cancels a transfer. Returns true if any part of its request may have been sent.
@@ -194,7 +222,8 @@ public struct MultiHandle: ~Copyable {
             var tag: UnsafeMutableRawPointer?
             _ = parley_curl_get_pointer(easy, CURLINFO_PRIVATE, &tag)
             let slot = Int(bitPattern: tag)
-            let finished = result(slot, code)
+            var finished = result(slot, code)
+            finished.lastPart = slots[slot].takePart()
             curl_multi_remove_handle(multi, easy)
             release(slot)
             return finished
@@ -208,7 +237,7 @@ public struct MultiHandle: ~Copyable {
         guard code == CURLE_OK else {
             let error = CurlError(
                 code, detail: slots[slot].tlsFailure(code), tooLarge: sink.isOverLimit ? sink.limit : nil,
-                reached: slots[slot].easy.hasSent)
+                reached: slots[slot].sink?.hasStarted ?? slots[slot].easy.hasSent)
             return Finished(slot: slot, outcome: .failure(error), body: [], contentRange: nil)
         }
         return Finished(
@@ -235,6 +264,11 @@ public struct MultiHandle: ~Copyable {
     private mutating func release(_ slot: Int) {
         slots[slot].isBusy = false
         slots[slot].response.pointee.clear()
+        if let sink = slots[slot].sink {
+            sink.reset()
+            // There may be thousands of such slots.
+            slots[slot].body.clear(keeping: 4_096)
+        }
         free.append(slot)
     }
 
@@ -248,6 +282,7 @@ public struct MultiHandle: ~Copyable {
             capacity *= 2
         }
         (slots + slotCount).initialize(to: Slot(slotCount, settings))
+        if settings.streamsResponses { slots[slotCount].stream(as: slotCount, ready) }
         slotCount += 1
         return slotCount - 1
     }
@@ -280,6 +315,7 @@ private struct Slot: ~Copyable {
     private var route: UnsafeMutablePointer<curl_slist>?
     private let errorText = UnsafeMutablePointer<CChar>.allocate(capacity: Int(CURL_ERROR_SIZE))
     private var tls: TLSHookState?
+    private(set) var sink: StreamSink?
 
     init(_ number: Int, _ settings: MultiHandle.Settings) {
         response = .allocate(capacity: 1)
@@ -302,6 +338,18 @@ private struct Slot: ~Copyable {
             let tls = data.map { Unmanaged<TLSHookState>.fromOpaque($0).takeUnretainedValue() }
             return tls?.acceptsServer() == true ? parley_curl_go_on() : parley_curl_abort()
         }
+    }
+
+    mutating func stream(as number: Int, _ ready: StreamSink.ReadySlots) {
+        sink = StreamSink(slot: number, ready: ready, tls: tls, for: easy)
+    }
+
+    func takePart() -> MultiHandle.Part? {
+        guard let (head, body) = sink?.take() else { return nil }
+        var part = MultiHandle.Part()
+        part.body = body
+        if let head { part.head = (easy.status, head) }
+        return part
     }
 
     /// Returns a description of the error if it is a TLS failure, and an empty string otherwise. The
@@ -327,12 +375,12 @@ private struct Slot: ~Copyable {
     }
 
     mutating func prepare(
-        _ url: String, via address: String?, timeout: Instant.TimeAmount, responseLimit: Int
+        _ url: String, via address: String?, timeout: Instant.TimeAmount?, responseLimit: Int
     ) {
         easy.set(CURLOPT_URL, url)
         tls?.failure = nil
         if address != self.address { connect(to: address) }
-        easy.set(CURLOPT_TIMEOUT_MS, max(1, Int(timeout.milliseconds)))
+        easy.set(CURLOPT_TIMEOUT_MS, timeout.map { max(1, Int($0.milliseconds)) } ?? 0)
         response.pointee.clear()
         response.pointee.limit = responseLimit
     }

@@ -34,8 +34,7 @@ struct TransportLoop: ~Copyable {
     private var fetches = 0
     /// The downloads that are paused until a `continueFetch` command requests their next range.
     private var pausedFetches: [UInt64: Fetch] = [:]
-    /// Whether each of libcurl's sockets is registered with the poller, indexed by descriptor.
-    private var watched: [Bool] = []
+    private var sockets = CurlSockets()
     private var now = Instant.zero
 
     init(
@@ -62,7 +61,6 @@ struct TransportLoop: ~Copyable {
     consuming func run() {
         var ready: [Poller.Ready] = []
         var batch: [PeerCommand] = []
-        var changes: [MultiHandle.SocketChange] = []
         while !stop.flag.load(ordering: .acquiring) {
             poller.wait(until: min(multi.deadline, nextStallCheck), into: &ready)
             now = Clock.now()
@@ -70,10 +68,7 @@ struct TransportLoop: ~Copyable {
                 if event.token == Self.wakeupToken {
                     commands.drain(into: &batch)
                 } else {
-                    multi.act(
-                        on: Int32(truncatingIfNeeded: event.token), read: event.isReadable,
-                        write: event.isWritable,
-                        failed: event.hasFailed, at: now)
+                    multi.act(on: event, at: now)
                 }
             }
             for command in batch {
@@ -89,24 +84,9 @@ struct TransportLoop: ~Copyable {
             while let finished = multi.takeFinished() { complete(finished) }
             if multi.count == 0 { nextStallCheck = .never }
             if nextStallCheck <= now { failStalledBatches() }
-            multi.takeChanges(into: &changes)
-            for change in changes { apply(change) }
+            sockets.update(poller, from: &multi)
         }
         finish()
-    }
-
-    private mutating func apply(_ change: MultiHandle.SocketChange) {
-        var interest: Poller.Interest = []
-        if change.read { interest.insert(.read) }
-        if change.write { interest.insert(.write) }
-        let socket = Int(change.socket)
-        while watched.count <= socket { watched.append(false) }
-        defer { watched[socket] = !interest.isEmpty }
-        guard !interest.isEmpty else { return poller.remove(number: change.socket) }
-        // Registering the socket fails if libcurl has already closed it. That is safe to ignore, because
-        // libcurl's timeouts then end the transfer.
-        try? poller.set(
-            number: change.socket, token: UInt64(change.socket), for: interest, isNew: !watched[socket])
     }
 
     /// Runs a command. Returns false for the stop command.

@@ -32,6 +32,8 @@ final class FakeTransport: ClientTransport, ConnectionAccounting {
         String(decoding: responses[handle]?.body ?? [], as: UTF8.self)
     }
 
+    func origin(of _: RequestHandle) -> RelayOrigin? { nil }
+
     func respond(to handle: RequestHandle, _ response: Response) {
         if waiting.remove(handle) != nil { responses[handle] = response }
     }

@@ -1,3 +1,4 @@
+import Curl
 import HTTP
 import HTTPServer
 import NodeCore
@@ -47,6 +48,7 @@ private final class RunningNode {
             datagrams: DatagramTransport(
                 socket: try UDPSocket(on: "127.0.0.1:0"), environment: environment, processID: 1),
             peerChannel: FakePeerChannel(), makeTransport: { try PeerTransport(headers: $0, report: $1) },
+            makeRelayTransport: { try RelayTransport(files: ClientFiles(), idleConnections: $0) },
             resolver: try DNSResolver(for: [], onResolved: { _, _, _ in true }),
             faultControl: FaultControl(),
             queues: queues, passwordQueue: try Mailbox(capacity: 4), auditFile: nil,

@@ -20,7 +20,9 @@ struct Members: ParsableCommand {
             command prints what it is waiting for and exits with 5; the change continues. Only add, and \
             any change with --wait 0s, exit with 0 while the change is pending.
             """,
-        subcommands: [Add.self, Remove.self, Promote.self, Demote.self, Move.self, SetMembers.self])
+        subcommands: [
+            Add.self, Remove.self, DrainMember.self, Promote.self, Demote.self, Move.self, SetMembers.self,
+        ])
 
     @OptionGroup(title: "Connection") var connection: ClientOptions
 
@@ -55,7 +57,10 @@ struct Members: ParsableCommand {
         @Argument(help: "The member's name.") var name: String
         @OptionGroup var options: MemberChangeOptions
 
-        func run() throws { try options.send(ParleyRequest("DELETE", ParleyRequest.path("/members", name))) }
+        func run() throws {
+            try DrainMember.beforeRemoval(of: name, options)
+            try options.send(ParleyRequest("DELETE", ParleyRequest.path("/members", name)))
+        }
     }
 
     struct Promote: ParsableCommand {

@@ -10,6 +10,7 @@ struct NamespaceSubcommand: ParsableCommand {
         abstract: "Manage namespaces: separate stores, each replicated on some of the nodes.",
         discussion: """
               parley ns create orders
+              parley ns create carts --shards 12 --depth 1
               parley put --ns orders cart/7 full
               parley ns set orders --nodes n4,n5,n6
               parley ns delete orders --confirm orders
@@ -25,16 +26,14 @@ struct NamespaceSubcommand: ParsableCommand {
         var replicas: Int?
         @Option(
             help: ArgumentHelp(
-                "The nodes that host the replicas. (default: those with the fewest)", valueName: "name,…"))
+                "Pin the replicas to these nodes. (default: automatic placement)", valueName: "name,…"))
         var nodes: String?
 
-        var json: [UInt8] {
-            jsonObject { json in
-                if let replicas { json.field("replicas", replicas) }
-                guard let nodes else { return }
-                json.name("nodes")
-                json.value(.array(nodes.split(separator: ",").map { .string($0.trimmingWhitespace()) }))
-            }
+        func write(to json: inout JSONWriter) {
+            if let replicas { json.field("replicas", replicas) }
+            guard let nodes else { return }
+            json.name("nodes")
+            json.value(.array(nodes.split(separator: ",").map { .string($0.trimmingWhitespace()) }))
         }
     }
 
@@ -62,9 +61,23 @@ struct NamespaceSubcommand: ParsableCommand {
             abstract: "Create a namespace, by default with three replicas.")
         @Argument(help: "The name: lowercase letters, digits, - and _.") var name: String
         @OptionGroup var placement: Placement
+        @Option(
+            help: ArgumentHelp(
+                "Divide the keys among this many Raft groups. (default: 1)", valueName: "number"))
+        var shards: Int?
+        @Option(
+            help: ArgumentHelp(
+                "Keep names in one shard if this many of their leading /-separated segments are equal.",
+                valueName: "number"))
+        var depth: Int?
         @OptionGroup(title: "Connection") var connection: ClientOptions
         func run() throws {
-            var request = ParleyRequest.json("PUT", ParleyRequest.path("/ns", name), placement.json)
+            let body = jsonObject { json in
+                placement.write(to: &json)
+                if let shards { json.field("shards", shards) }
+                if let depth { json.field("depth", depth) }
+            }
+            var request = ParleyRequest.json("PUT", ParleyRequest.path("/ns", name), body)
             request.isIdempotent = true
             try sendAndPrint(request, connection)
         }
@@ -80,7 +93,8 @@ struct NamespaceSubcommand: ParsableCommand {
             guard placement.replicas != nil || placement.nodes != nil else {
                 throw CommandFailure.usage("specify --replicas or --nodes")
             }
-            try sendAndPrint(.json("PATCH", ParleyRequest.path("/ns", name), placement.json), connection)
+            try sendAndPrint(
+                .json("PATCH", ParleyRequest.path("/ns", name), jsonObject(placement.write)), connection)
         }
     }
 

@@ -61,7 +61,7 @@ package struct TakeBackup: ParsableCommand {
         -> [String]
     {
         // One page holds the maximum number of namespaces.
-        let query = queryItems(("limit", "1000"), ("consistency", stale ? "stale" : nil))
+        let query = queryItems(("limit", "10000"), ("consistency", stale ? "stale" : nil))
         return try withClientErrors { () throws(ClientError) in
             let response = try client.perform(ParleyRequest("GET", "/ns", query: query))
             // An earlier release has no such route. A client that may not list may not back up either, and
@@ -69,8 +69,16 @@ package struct TakeBackup: ParsableCommand {
             if [401, 403, 404].contains(response.status) { return [] }
             guard response.status == 200 else { throw .refused(Problem(response)) }
             let items = try response.json().items("items") ?? []
-            return items.filter { $0.text("state") != "creating" }.compactMap { $0.text("name") }
+            return items.flatMap(Self.stores)
         }
+    }
+
+    /// Returns the names of a namespace's stores: its own, or those of its shards.
+    private static func stores(of namespace: JSONValue) -> [String] {
+        guard let name = namespace.text("name") else { return [] }
+        // Some shards may have data while others are still being created, so none may be skipped.
+        if let count = namespace.number("shards"), count > 1 { return (0..<count).map { "\(name).\($0)" } }
+        return namespace.text("state") == "creating" ? [] : [name]
     }
 
     /// Writes a tar archive with the default namespace first. Each namespace is saved at its own revision.

@@ -58,9 +58,10 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     }
 
     func run() throws {
-        var keepAlive = try KeepAlive(try connection.client(), timeToLive: options.ttl.span)
+        let (client, items) = (try connection.client(), try items())
+        let shard = try items.first.map { try client.forShard(of: "/kv/" + percentEncoded($0.key)) }
+        var keepAlive = try KeepAlive(shard ?? client, timeToLive: options.ttl.span)
         let reaper = command.isEmpty ? nil : try startReaper()
-        let items = try items()
         for item in items { try keepAlive.waitUntilFree(item.key, item.name) }
         let requestedAt = Clock.now()
         let lease = try withClientErrors { () throws(ClientError) in
@@ -71,7 +72,7 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
         do {
             for item in items { try create(item, under: lease.id, &keepAlive) }
             if let reaper {
-                code = try runCommand(lease.id, &keepAlive, reaper)
+                code = try runCommand(lease.id, client.endpoints, &keepAlive, reaper)
             } else {
                 try hold(lease, &keepAlive)
             }
@@ -115,9 +116,9 @@ struct LeaseHold: ParsableCommand, AcceptsRawBytes {
     }
 
     private func runCommand(
-        _ lease: String, _ keepAlive: inout KeepAlive, _ reaper: ProcessReaper
+        _ lease: String, _ endpoints: [Endpoint], _ keepAlive: inout KeepAlive, _ reaper: ProcessReaper
     ) throws(CommandFailure) -> Int32 {
-        let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: keepAlive.client.endpoints)
+        let environment = ChildEnvironment([("PARLEY_LEASE", lease)], endpoints: endpoints)
         let end = keepAlive.run(
             command, environment: environment, grace: grace.span, reaper: reaper,
             keeping: "lease \(lease)"

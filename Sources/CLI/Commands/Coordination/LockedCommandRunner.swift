@@ -95,9 +95,11 @@ struct LockedCommandRunner: ~Copyable {
         _ options: LockedCommandOptions,
         _ connection: ClientOptions
     ) throws {
-        let keepAlive = try KeepAlive(try connection.client(), timeToLive: options.ttl.span)
+        let client = try connection.client()
+        let shard = try client.forShard(of: ParleyRequest.path(kind.path, name))
+        let keepAlive = try KeepAlive(shard, timeToLive: options.ttl.span)
         var run = LockedCommandRunner(kind, name, query, options, keepAlive, try startReaper())
-        let code = try run.run()
+        let code = try run.run(childEndpoints: client.endpoints)
         if code != 0 { throw ExitCode(code) }
     }
 
@@ -114,7 +116,7 @@ struct LockedCommandRunner: ~Copyable {
         self.reaper = reaper
     }
 
-    private mutating func run() throws -> Int32 {
+    private mutating func run(childEndpoints: [Endpoint]) throws -> Int32 {
         let requestedAt = Clock.now()
         let lease = try grantLease()
         keepAlive.begin(since: requestedAt)
@@ -136,7 +138,7 @@ struct LockedCommandRunner: ~Copyable {
         }
         let environment = ChildEnvironment(
             [(variable, name), ("PARLEY_FENCE", fence(token))], fencingToken: token,
-            endpoints: acquireClient.endpoints)
+            endpoints: childEndpoints)
         let end = keepAlive.run(
             options.command, environment: environment, grace: options.grace.span, reaper: reaper,
             keeping: name

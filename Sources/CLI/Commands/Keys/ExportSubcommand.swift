@@ -33,10 +33,13 @@ struct Export: ParsableCommand, AcceptsRawBytes {
             try withSystemErrors(context) { () throws(SystemError) in try output.write(bytes) }
         }
         try withSystemErrors(context) { () throws(SystemError) in try output.finish() }
+        // The shards of a namespace have no common revision.
         if connection.json {
-            printResponse(Array("{\"keys\":\(export.count),\"revision\":\(export.revision)}".utf8))
+            let revision = export.revision.map { ",\"revision\":\($0)" } ?? ""
+            printResponse(Array("{\"keys\":\(export.count)\(revision)}".utf8))
         } else {
-            Terminal.line("\(formatCount(export.count, "key")) as of revision \(export.revision)")
+            Terminal.line(
+                formatCount(export.count, "key") + (export.revision.map { " as of revision \($0)" } ?? ""))
         }
     }
 }
@@ -49,7 +52,7 @@ private struct ExportRun {
     var client: ClusterClient<CurlTransport>
     let prefix: [UInt8]
     private(set) var count = 0
-    private(set) var revision: Revision = .zero
+    private(set) var revision: Revision?
     private var progress = ProgressReporter()
 
     init(client: ClusterClient<CurlTransport>, prefix: [UInt8]) {

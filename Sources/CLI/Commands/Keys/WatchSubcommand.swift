@@ -1,8 +1,8 @@
-import ArgumentParser
+public import ArgumentParser
 import CLISupport
 import Glibc
 import JSON
-import ParleyClient
+public import ParleyClient
 import Primitives
 
 struct Watch: ParsableCommand, AcceptsRawBytes {
@@ -29,7 +29,10 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
 
     @Option(help: "Watch this key.") var key: String?
     @Option(help: ArgumentHelp("Only keys with this prefix.", valueName: "text")) var prefix: String?
-    @Option(help: ArgumentHelp("Start at this revision.", valueName: "revision")) var from: UInt64?
+    @Option(
+        help: ArgumentHelp(
+            "Start at this revision, or at a position in a sharded namespace.", valueName: "revision"))
+    var from: WatchPosition?
     @Flag(help: "Start with the current keys and values.") var snapshot = false
     @Option(help: ArgumentHelp("Only puts, or only deletions.", valueName: "put|delete")) var only: String?
     @Flag(help: "Omit the values.") var keys = false
@@ -46,7 +49,7 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
         guard from == nil || !snapshot else {
             throw ValidationError("--from and --snapshot exclude each other")
         }
-        if let from, from < 1 { throw ValidationError("--from 0: revisions begin with 1") }
+        if from == .revision(0) { throw ValidationError("--from 0: revisions begin with 1") }
         if let max, max < 1 { throw ValidationError("--max \(max): it must be at least 1") }
         if let only, only != "put", only != "delete" {
             throw ValidationError("--only \(only): it must be put or delete")
@@ -57,11 +60,9 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
         var client = try connection.client()
         var begin = from
         if begin == nil, !snapshot {
-            let now = try withClientErrors { () throws(ClientError) in try client.revision() }
-            begin = now + 1
+            begin = try withClientErrors { () throws(ClientError) in try client.watchPosition() }
         }
-        let stream = ChangeStream(
-            query, from: begin, endpoints: client.endpoints, timeout: client.timeout)
+        let stream = ChangeStream(query, at: begin, endpoints: client.endpoints, timeout: client.timeout)
         stream.isEstablished = from == nil && !snapshot
         let runner = command.isEmpty ? nil : try ChangeRunner(command, endpoints: client.endpoints)
         var remaining = max ?? .max
@@ -104,4 +105,15 @@ struct Watch: ParsableCommand, AcceptsRawBytes {
     }
 
     private func value(_ item: JSONValue) -> String? { item.bytes("value").map { Terminal.printable($0) } }
+}
+
+extension WatchPosition: ExpressibleByArgument {
+    /// Parses a revision or a position.
+    public init?(argument: String) {
+        guard
+            let position = UInt64(argument).map(Self.revision)
+                ?? (argument.hasPrefix("p") ? .shards(argument) : nil)
+        else { return nil }
+        self = position
+    }
 }

@@ -10,7 +10,7 @@ import Platform
 import Primitives
 
 extension Serve {
-    /// The options with which a node with an empty data directory joins a running cluster.
+    /// The options with which a node joins a running cluster, and takes its share of the replicas.
     struct Joining: ParsableArguments {
         @Option(
             help: ArgumentHelp(
@@ -23,7 +23,7 @@ extension Serve {
         @Option(
             help: ArgumentHelp(
                 "The role to join with: voter (once it has caught up) or learner, which does not vote. "
-                    + "(default: voter)", valueName: "part"))
+                    + "A host is a learner. (default: voter)", valueName: "part"))
         var `as`: Role?
 
         @Option(
@@ -32,7 +32,13 @@ extension Serve {
                     + "may have the same name as this node.", valueName: "name"))
         var replace: String?
 
-        enum Role: String, ExpressibleByArgument { case voter, learner }
+        @Option(
+            help: ArgumentHelp(
+                "The node's failure domains, from the largest to the smallest, such as eu-1a/m7. "
+                    + "The replicas of a namespace are spread over them.", valueName: "zone"))
+        var zone: String?
+
+        enum Role: String, ExpressibleByArgument { case voter, learner, host }
     }
 }
 
@@ -74,7 +80,7 @@ extension Serve.Joining {
         json.field("name", configuration.name)
         json.field(
             "peer_url", configuration.members.count > 1 ? member.url : configuration.advertise ?? member.url)
-        json.field("role", (role ?? .voter).rawValue)
+        json.field("role", role ?? .voter == .voter ? "voter" : "learner")
         if let old { json.field("replaces", old) }
         json.endObject()
         let response = try requestMembership(json.take(), key, &client, log)

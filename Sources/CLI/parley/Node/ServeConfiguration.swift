@@ -152,6 +152,9 @@ extension Serve {
         var configuration = try identity.configuration(
             environment, scheme: files == nil ? "http" : "https", joinURLs: try joining.urls(environment))
         configuration.replaces = try environment.value(joining.replace, "PARLEY_REPLACE")
+        if let zone = try environment.value(joining.zone, "PARLEY_ZONE") {
+            do throws(StartError) { try configuration.setZone(zone) } catch { throw .usage(error.message) }
+        }
         configuration.tls = files
         configuration.tls?.hasClusterKey = configuration.clusterKeyFile != nil
         configuration.allowsInsecure = try environment.flag(encryption.allowInsecure, "PARLEY_ALLOW_INSECURE")

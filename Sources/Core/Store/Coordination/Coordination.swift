@@ -239,6 +239,12 @@ public enum RowKind: UInt8, Sendable {
     case lastGroup = 123
     /// In a namespace, the version of the root group's access control state that it has copied; a single row.
     case mirroredAccess = 124
+    /// A member's zone, memory and drain state, keyed by its ID.
+    case nodePlacement = 125
+    /// The settings of automatic placement; a single row.
+    case placementSettings = 126
+    /// In a shard, its index; a single row.
+    case shardIndex = 127
 }
 
 /// The key of a row: the kind, followed by zero-terminated names and big-endian numbers.

@@ -18,12 +18,13 @@ private struct MemberFields: FieldCodable {
     var name = "", url: String?, role: RequestedRole?, replaces: String?
     /// Whether the request adds the member.
     var isNew = false
+    var drain: Bool?
 
     mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f("name", &name, .name.required)
         try f("peer_url", &url)
         try f("role", &role)
-        if isNew { try f("replaces", &replaces) }
+        if isNew { try f("replaces", &replaces) } else { try f("drain", &drain) }
     }
 
     func spec(_ presence: MemberSpec.Presence) throws(Problem) -> MemberSpec {
@@ -53,9 +54,18 @@ extension RouteEntry {
             return ChangeMembers { $0.specs = [removalSpec(old), spec] }
         }
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
-        change("changeMember", .patch, "/members/{name}") { api, request throws(Problem) in
-            let spec = try read(MemberFields(), request, api).spec(.known)
-            return ChangeMembers { $0.specs = [spec] }
+        RouteEntry(
+            "changeMember", .patch, "/members/{name}", .of(ChangeMembers.self), [.wait] + Parameter.routing
+        ) { api, request throws(Problem) in
+            let member = try read(MemberFields(), request, api)
+            let spec = try member.spec(.known)
+            guard let drain = member.drain else {
+                return try plan(ChangeMembers { $0.specs = [spec] }, request, api)
+            }
+            guard spec.url == nil, spec.role == nil else {
+                throw Problem.invalid("drain", "can't be combined with peer_url or role")
+            }
+            return try planDrain(spec.name, drain, request, api)
         }
         .errors(.badJSON, .invalid, .memberNotFound, .alreadyExists, .unsafeMembership),
         change("removeMember", .delete, "/members/{name}") { api, request throws(Problem) in
@@ -202,7 +212,7 @@ extension RouteEntry {
         }
     }
 
-    private static func write(_ member: ClusterMember, to json: inout JSONWriter) {
+    static func write(_ member: ClusterMember, to json: inout JSONWriter) {
         json.field("name", member.name)
         json.field("id", member.id.description)
         json.field("peer_url", member.url)

@@ -45,13 +45,15 @@ extension Help {
             "namespaces",
             """
             curl -X PUT $P/ns/orders                          a separate store, with its own Raft group
-            curl --location-trusted -X PUT $P/ns/orders/kv/cart/7 -d full      any route for data works there
+            curl -X PUT $P/ns/orders/kv/cart/7 -d full        any route for data works there, on any node
+            curl -X PUT $P/ns/carts --json '{"shards":4,"depth":1}'            one keyspace in four groups
             curl "$P/ns?pretty"                               the namespaces and their nodes
-            curl -X PATCH $P/ns/orders --json '{"replicas":3}'                 or "nodes", to move it
+            curl "$P/placement?pretty"                        each node's replicas, and the moves under way
+            curl -X PATCH $P/ns/orders --json '{"replicas":3}'                 or "nodes", to pin it
             curl -X DELETE "$P/ns/orders?confirm=orders"      delete it with all of its data
 
-            Namespaces on different nodes add up in memory and throughput. A node without a replica redirects
-            with 307. There are no transactions or watches across namespaces. A grant names its namespace, as
+            Namespaces and shards on different nodes add up in memory and throughput. Lists and watches of
+            shards are merged, but there are no transactions across them. A grant names its namespace, as
             in orders/kv:cart/*. Commands take --ns or PARLEY_NS.
 
             """

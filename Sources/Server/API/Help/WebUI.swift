@@ -80,7 +80,7 @@ extension RouteEntry {
 
     static let webUI: [RouteEntry] = [
         RouteEntry("pageRedirect", .get, "/ui", .anonymous, []) { _, _ in .response(WebUI.redirect) },
-        RouteEntry("page", .get, "/ui/", .anonymous, []) { _, request throws(Problem) in
+        RouteEntry("page", .get, "/ui/", .anonymous, [.ns]) { _, request throws(Problem) in
             .response(try WebUI.response("index.html", to: request.http))
         },
         RouteEntry("pageFile", .get, "/ui/{file}", .anonymous, []) { _, request throws(Problem) in

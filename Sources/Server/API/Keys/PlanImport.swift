@@ -66,7 +66,13 @@ struct ImportReader: Sendable {
     var isAtEnd: Bool { offset >= body.count }
 
     /// The error for a body without a valid line.
-    var nothingToImport: Problem {
+    var nothingToImport: Problem { Self.nothingToImport(badLines) }
+
+    static func isBlank(_ line: ArraySlice<UInt8>) -> Bool {
+        line.allSatisfy { $0 == 32 || $0 == 9 || $0 == 13 }
+    }
+
+    static func nothingToImport(_ badLines: ArraySlice<BadLine>) -> Problem {
         guard let first = badLines.first else {
             return Problem(
                 .badRequest, "the body has no lines; each line must be an object with key and value")
@@ -86,7 +92,7 @@ struct ImportReader: Sendable {
             lineNumber += 1
             let line = body[offset..<end]
             offset = end + 1
-            if line.allSatisfy({ $0 == 32 || $0 == 9 || $0 == 13 }) { continue }
+            if Self.isBlank(line) { continue }
             switch put(line) {
             case .success((let put, let lease?)): add(put, under: lease, line: lineNumber)
             case .success((let put, nil)): add(put, line: lineNumber)
@@ -149,7 +155,8 @@ struct ImportReader: Sendable {
         bytes = 0
     }
 
-    private func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
+    /// Parses and validates one line.
+    func put(_ line: ArraySlice<UInt8>) -> Result<(BatchPut, LeaseChoice?), Problem> {
         // Reject without parsing a line that is too long to be valid, even if every byte of the largest key
         // and value were a six-byte JSON escape.
         guard line.count <= 6 * (limits.keyBytes + limits.valueBytes) + 4096 else {

@@ -65,6 +65,7 @@ extension HTTPAPI {
         let (range, prefixCount) = try range(parameters)
         var query = RangeQuery(range: range, link: PageLink(request.http))
         query.prefixCount = prefixCount
+        query.maxBytes = request.http.fieldText("parley-page-bytes").flatMap { Int($0) } ?? .max
         query.revision = try parameters.revision(.rev)
         let at = try instant(parameters)
         query.since = try parameters.revision(.since, orZero: true)

@@ -7,16 +7,20 @@ package import Store
 
 extension RouteEntry {
     static let namespaces: [RouteEntry] = [
-        list("listNamespaces", "/ns", .read(.cluster), named: \.name, write: { write($0, to: &$1) }) {
-            (keyspace, cursor, limit) -> [Namespace] in keyspace.namespaces(after: cursor, limit: limit)
+        list(
+            "listNamespaces", "/ns", .read(.cluster), named: { $0[0].baseName }, write: { write($0, to: &$1) }
+        ) {
+            (keyspace, cursor, limit) -> [[Namespace]] in
+            // The catalogue's order separates "a.0" from "a.1" by "a.10", and puts "a-b" before both.
+            Dictionary(grouping: keyspace.namespaces(), by: \.baseName).filter { $0.key > cursor ?? "" }
+                .sorted { $0.key < $1.key }.prefix(limit).map(\.value)
         },
         read("getNamespace", "/ns/{namespace}", .read(.cluster)) { _, request throws(Problem) in
-            let name = try namespaceName(request)
+            let name = try namespaceName(request, orShard: true)
             return .lookup { keyspace, _ in
-                guard let namespace = keyspace.namespace(name) else {
-                    return .rejected(.namespace(.notFound(name)))
-                }
-                return .json { write(namespace, to: &$0) }
+                let shards = keyspace.shards(of: name)
+                guard !shards.isEmpty else { return .rejected(.namespace(.notFound(name))) }
+                return .json { write(shards, withGroups: true, to: &$0) }
             }
         }
         .errors(.namespaceNotFound),
@@ -44,11 +48,14 @@ extension RouteEntry {
 
     private static func place(_ name: String, _ method: HTTP.Method) -> RouteEntry {
         write(name, method, "/ns/{namespace}", .of(PutNamespace.self)) { (reply: Reply<PutNamespace>) in
-            .json(reply.output.isNew ? 201 : 200) { write(reply.output.namespace, to: &$0) }
+            .json(reply.output.isNew ? 201 : 200) { write(reply.output.shards, to: &$0) }
         } _: { api, request throws(Problem) in
             var action = PutNamespace()
-            (action.name, action.isUpdate) = (try namespaceName(request), method == .patch)
-            let body = try AuthRequestBody(request, api, ["replicas", "nodes"])
+            (action.name, action.isUpdate) = (
+                try namespaceName(request, orShard: method == .patch), method == .patch
+            )
+            let body = try AuthRequestBody(request, api, ["replicas", "nodes", "shards", "depth"])
+            action.sharding = try sharding(body, isUpdate: action.isUpdate)
             action.replicaCount = try replicaCount(body.json["replicas"])
             action.nodes = try body.names("nodes")
             guard let count = action.nodes?.count else {
@@ -70,9 +77,32 @@ extension RouteEntry {
         return Int(count)
     }
 
-    private static func namespaceName(_ request: RequestContext) throws(Problem) -> String {
+    private static func sharding(_ body: AuthRequestBody, isUpdate: Bool) throws(Problem) -> Sharding? {
+        func number(_ name: String, in range: ClosedRange<Int>) throws(Problem) -> Int? {
+            guard let value = body.json[name], value != .null else { return nil }
+            guard !isUpdate else {
+                throw Problem.invalid(
+                    name, "can't be changed: create another namespace, and export and import")
+            }
+            guard let number = value.integer.map({ Int($0) }), range.contains(number) else {
+                throw Problem.invalid(name, "must be from \(range.lowerBound) to \(range.upperBound)")
+            }
+            return number
+        }
+        let (count, depth) = (
+            try number("shards", in: Sharding.counts), try number("depth", in: Sharding.depths)
+        )
+        guard depth == nil || count ?? 1 > 1 else {
+            throw Problem.invalid("depth", "needs at least two shards")
+        }
+        return count.map { count in Sharding { ($0.count, $0.depth) = (count, depth ?? 0) } }
+    }
+
+    private static func namespaceName(_ request: RequestContext, orShard: Bool = false) throws(Problem)
+        -> String
+    {
         let name = try request.name("namespace name")
-        guard Namespace.isValidName(name) else {
+        guard Namespace.isValidName(orShard ? Namespace.split(name).namespace : name) else {
             throw Problem(.badRequest, "a namespace name \(Namespace.nameRule)")
         }
         guard name != Namespace.defaultName else {
@@ -82,15 +112,49 @@ extension RouteEntry {
         return name
     }
 
-    private static func write(_ namespace: Namespace, to json: inout JSONWriter) {
-        json.field("name", namespace.name)
-        json.field("state", !namespace.isReady ? "creating" : namespace.isMoving ? "moving" : "ready")
-        json.field("replicas", namespace.replicaCount)
-        json.field("nodes", namespace.desiredReplicas.map(\.nodeName))
-        json.field("joining", namespace.desiredReplicas.filter { !$0.isVoter }.map(\.nodeName))
-        json.field("leaving", namespace.replicas.filter(\.isLeaving).map(\.nodeName))
-        json.field("group", namespace.group.rawValue)
-        json.field("created_at", namespace.createdAt.rfc3339)
+    /// Describes a namespace, given its catalogue entries, or a single shard.
+    private static func write(_ shards: [Namespace], withGroups: Bool = false, to json: inout JSONWriter) {
+        let first = shards[0]
+        if shards.count == 1 {
+            writeGroup(first, to: &json)
+        } else {
+            json.field("name", first.baseName)
+            writeReplicas(of: shards, to: &json)
+        }
+        json.field("replicas", shards.map(\.replicaCount).min() ?? 0)
+        json.field("pinned", shards.allSatisfy(\.isPinned))
+        json.field("shards", first.sharding.count)
+        if first.sharding.depth > 0 { json.field("depth", first.sharding.depth) }
+        json.field("created_at", first.createdAt.rfc3339)
+        guard withGroups, shards.count > 1 else { return }
+        json.name("groups")
+        json.beginArray()
+        for shard in shards {
+            json.beginObject()
+            writeGroup(shard, to: &json)
+            json.endObject()
+        }
+        json.endArray()
+    }
+
+    static func writeGroup(_ entry: Namespace, to json: inout JSONWriter) {
+        json.field("name", entry.name)
+        writeReplicas(of: [entry], to: &json)
+        if entry.isMoving { json.field("reason", "\(entry.moveReason)") }
+        json.field("group", entry.group.rawValue)
+    }
+
+    private static func writeReplicas(of shards: [Namespace], to json: inout JSONWriter) {
+        func nodes(_ isListed: (ReplicaAssignment) -> Bool) -> [String] {
+            var seen: Set<NodeID> = []
+            return shards.flatMap(\.replicas).filter { isListed($0) && seen.insert($0.node).inserted }
+                .sorted { $0.node < $1.node }.map(\.nodeName)
+        }
+        let isMoving = shards.contains(where: \.isMoving)
+        json.field("state", !shards.allSatisfy(\.isReady) ? "creating" : isMoving ? "moving" : "ready")
+        json.field("nodes", nodes { !$0.isLeaving })
+        json.field("joining", nodes { !$0.isLeaving && !$0.isVoter })
+        json.field("leaving", nodes(\.isLeaving))
     }
 }
 
@@ -103,7 +167,10 @@ extension HTTPAPI {
         case .exists(let name):
             Problem(
                 .alreadyExists,
-                "the namespace '\(name)' exists with other replicas: change them with PATCH or parley ns set"
+                """
+                the namespace '\(name)' exists with other settings: change its replicas with PATCH or parley \
+                ns set
+                """
             )
         case .notReady(let name):
             Problem(
@@ -119,7 +186,15 @@ extension HTTPAPI {
         case .nodeFull(let node):
             Problem(.quotaExceeded, "\(node) already hosts \(Store.Limits.replicasPerNode) replicas")
         case .tooMany:
-            Problem(.quotaExceeded, "a cluster can have at most \(Store.Limits.namespaces) namespaces")
+            Problem(.quotaExceeded, "a cluster can have at most \(Store.Limits.groups) namespaces and shards")
+        case .nodeDraining(let node): Problem.invalid("nodes", "names \(node), which is draining")
+        case .noReplacement(let name, let node):
+            Problem(
+                .unsafeMembership,
+                """
+                without \(node), no node could take a replica of '\(name)': add a node, or lower its replicas
+                """
+            )
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             Problem(
                 .unsafeMembership,
@@ -134,6 +209,6 @@ extension HTTPAPI {
         }
         return isMoving
             ? "wait until GET /ns/\(name) shows that its replicas have moved, or move them to nodes that work"
-            : "first move its replicas with PATCH /ns/\(name) or parley ns set, or delete it"
+            : "first move its replicas with parley members drain or PATCH /ns/\(name), or delete it"
     }
 }

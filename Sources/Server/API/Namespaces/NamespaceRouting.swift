@@ -1,4 +1,4 @@
-// Decides who serves a request under `/ns/NAME/`, and redirects those for which this node has no replica.
+// Decides who serves a request under `/ns/NAME/`, and how it is passed to another node.
 
 package import HTTP
 import JSON
@@ -62,6 +62,38 @@ extension HTTPAPI {
         let given = request.query.split(separator: UInt8(ascii: "&")).last { $0.starts(with: prefix) }
         let timeout = given.flatMap { parseDuration(Array($0.dropFirst(prefix.count))) }
         return min(timeout ?? settings.limits.timeout, settings.limits.maximumTimeout)
+    }
+
+    /// Whether the client has asked for a redirect rather than for its request to be relayed.
+    package func prefersRedirect(_ request: HTTP.Request) -> Bool {
+        guard !request.query.isEmpty, let value = (try? Query(parsing: request.query))?["redirect"]?.text
+        else {
+            return request.fieldText("prefer")?.contains("redirect") == true
+        }
+        return ["", "true", "1"].contains(value)
+    }
+
+    /// Whether the response may take arbitrarily long, because the request waits for an event or is a stream.
+    package func isLongLived(_ request: HTTP.Request) -> Bool {
+        if request.fieldText("prefer")?.contains("wait") == true { return true }
+        if !request.path.starts(with: "/kv/".utf8), request.path.suffix(5).elementsEqual("/hold".utf8) {
+            return true
+        }
+        guard !request.query.isEmpty, let query = try? Query(parsing: request.query) else { return false }
+        return query["wait"] != nil || query["hold"] != nil
+    }
+
+    /// Returns for how long the response's head may wait for an event.
+    package func longestWait(of request: HTTP.Request) -> Instant.TimeAmount {
+        if !request.query.isEmpty, let wait = (try? Query(parsing: request.query))?["wait"] {
+            return min(parseDuration(wait.value) ?? settings.limits.maximumWait, settings.limits.maximumWait)
+        }
+        return request.fieldText("prefer")?.contains("wait") == true ? settings.limits.maximumWait : .zero
+    }
+
+    package func isWatch(_ request: HTTP.Request) -> Bool {
+        request.path.count < 32
+            && PercentEncoding.decode(request.path[...])?.starts(with: "/watch".utf8) == true
     }
 
     /// Redirects a request to the first of a namespace's replicas. `request` has the path within the

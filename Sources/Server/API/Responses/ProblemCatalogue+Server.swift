@@ -32,7 +32,7 @@ extension ProblemCode {
             .namespaceUnavailable, "namespace_unavailable", 503, "Namespace unavailable", retry: .safe,
             cause:
                 """
-                The namespace is still being created, its replica on this node does not work, or it has no \
+                The namespace is still being created, no replica of it can be reached, or it has no \
                 quorum to adopt a change of users or permissions.
                 """,
             remedy: "Try again. If it persists, GET /ns/NAME and parley doctor show the cause.",

@@ -17,6 +17,18 @@ extension ProblemCode {
             remedy: "See the error's detail field, which names the parameter or header.",
             example: "curl '$P/kv?prefix=a&start=b'"),
         entry(
+            .crossShard, "cross_shard", 400, "Request spans shards",
+            cause:
+                """
+                The request needs one revision or one atomic step, but concerns several shards of a \
+                namespace.
+                """,
+            remedy:
+                """
+                Keep related names in one shard with the namespace's depth, or address a shard as /ns/NAME.0.
+                """,
+            example: "curl $P/ns/carts/diff?from=1"),
+        entry(
             .badJSON, "bad_json", 400, "Bad JSON",
             cause: "The body is not a single JSON document of the shape that this path expects.",
             remedy:

@@ -5,6 +5,8 @@
 public enum ProblemCode: UInt8, Sendable, CaseIterable {
     /// The request is invalid, and no more specific code applies.
     case badRequest
+    /// The request needs a single shard, but spans several.
+    case crossShard
     /// The body is not the expected JSON.
     case badJSON
     /// An unknown query parameter or JSON member.

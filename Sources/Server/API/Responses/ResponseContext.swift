@@ -137,5 +137,5 @@ extension HTTPAPI {
         + "Parley-Revision-Time, Parley-Consistency, Parley-Lag-Ms, Parley-Served-By, "
         + "Parley-Create-Revision, Parley-Key-Version, Parley-Lease, Parley-Leader, Parley-Term, "
         + "Parley-Message-Id, Parley-Receipt, Parley-Attempt, Parley-Enqueued-At, "
-        + "Idempotent-Replayed, Server-Timing, traceparent"
+        + "Parley-Shard, Idempotent-Replayed, Server-Timing, traceparent"
 }

@@ -40,10 +40,7 @@ extension CursorPosition {
     /// Parses a page token. Returns nil if the token is invalid or was issued for a query with a different
     /// hash (`fingerprint`).
     init?(_ token: [UInt8], of fingerprint: UInt64) {
-        var text: [UInt8] = token.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 }
-        text = text.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
-        while text.count % 4 != 0 { text.append(UInt8(ascii: "=")) }
-        guard let bytes = Base64.decode(text) else { return nil }
+        guard let bytes = PageToken.decode(token) else { return nil }
         var reader = ByteReader(bytes)
         do {
             guard try reader.byte() == Self.version else { return nil }
@@ -60,7 +57,7 @@ extension CursorPosition {
         } catch { return nil }
     }
 
-    /// Returns the token in unpadded URL-safe Base64 (RFC 4648, section 5).
+    /// Returns the page token for this position.
     func token(for fingerprint: UInt64) -> String {
         var writer = ByteWriter(capacity: 32)
         writer.byte(Self.version)
@@ -81,8 +78,22 @@ extension CursorPosition {
             writer.counter(from)
             writer.sized(key)
         }
+        return PageToken.encode(writer.bytes)
+    }
+}
+
+/// The text form of page tokens: unpadded URL-safe Base64 (RFC 4648, section 5).
+enum PageToken {
+    static func decode(_ token: [UInt8]) -> [UInt8]? {
+        var text: [UInt8] = token.map { $0 == UInt8(ascii: "-") ? UInt8(ascii: "+") : $0 }
+        text = text.map { $0 == UInt8(ascii: "_") ? UInt8(ascii: "/") : $0 }
+        while text.count % 4 != 0 { text.append(UInt8(ascii: "=")) }
+        return Base64.decode(text)
+    }
+
+    static func encode(_ bytes: [UInt8]) -> String {
         var text: [UInt8] = []
-        Base64.encode(writer.bytes, into: &text)
+        Base64.encode(bytes, into: &text)
         return String(
             decoding: text.compactMap { byte -> UInt8? in
                 switch byte {

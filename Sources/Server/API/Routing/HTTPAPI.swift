@@ -212,6 +212,15 @@ public struct HTTPAPI: Sendable {
         return captures(of: request.path, on: entry)?.first
     }
 
+    /// Finds a request's route without parsing the request.
+    package func route(of request: HTTP.Request) -> RouteIndex? {
+        if let shortcut = keyRoute(of: request) { return shortcut }
+        guard case .found(let match, _) = storage.router.match(request.method, request.path) else {
+            return nil
+        }
+        return match.handler
+    }
+
     /// Returns the values of the placeholders in the route's path pattern; nil if the path does not match.
     func captures(of path: [UInt8], on entry: RouteEntry) -> Captures? {
         guard case .found(_, let captures) = storage.router.match(entry.method, path) else { return nil }

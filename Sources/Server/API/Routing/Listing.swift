@@ -19,7 +19,7 @@ struct Listing {
         } else {
             try sort(query, limit: limit, maximum: limits.sortedCount, keyspace: keyspace)
         }
-        truncate(to: limits.pageBytes, query)
+        truncate(to: min(limits.pageBytes, max(1, query.maxBytes)), query)
     }
 
     /// Cuts the page down to `bytes` bytes. The remaining rows go on the next page.

@@ -41,7 +41,7 @@ public enum Parameter: String, Sendable, CaseIterable {
     // Users
     case enabled, action, resource, user
     // Namespaces
-    case confirm
+    case confirm, ns
     // Presentation
     case explain, pretty
 

@@ -338,6 +338,8 @@ public struct RangeQuery: Sendable {
     /// The length in bytes of the `prefix` parameter. The search for the delimiter in each key starts after
     /// that many bytes.
     var prefixCount = 0
+    /// A lower limit on the page's bytes than the node's own, for a node that merges the lists of shards.
+    var maxBytes = Int.max
     let link: PageLink
 }
 

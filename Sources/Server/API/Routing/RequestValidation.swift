@@ -25,7 +25,7 @@ struct HostRules: Sendable {
     /// Rejects unknown `Host` names, which prevents DNS rebinding (as in CVE-2018-1098), and cross-site
     /// requests that change state. If CORS allows the request's origin, records that origin in `traits`.
     func check(_ request: HTTP.Request, traits: inout RequestTraits) throws(Problem) {
-        if !allowedHosts.isEmpty {
+        if !allowedHosts.isEmpty, !request.isHostVerified {
             let host = Self.name(of: String(decoding: request.authority, as: UTF8.self).lowercased())
             guard allowedHosts.contains(host) || Self.isAddress(host) else {
                 throw Problem(.misdirectedHost, "\(readable(host.utf8)) is not an allowed host on this node")

@@ -126,5 +126,5 @@ extension RouteEntry {
     public static let all: [RouteEntry] =
         keyValue + watching + leases + tasks + jobs + participants + locks
         + nodes + probes + meta + queues + barriers + groups + backups + memberChanges
-        + namespaces + access + webUI + monitoring + verification
+        + namespaces + placement + access + webUI + monitoring + verification
 }

@@ -56,7 +56,7 @@ extension Parameter {
         case .move, .final: .init(.boolean)
         case .enabled: .init(.boolean, .required)
         case .prefix, .start, .end, .cursor, .fence, .lease, .from, .to, .id, .upto, .topic, .algorithm,
-            .subject, .exclude, .node, .kind, .kinds, .labels, .user:
+            .subject, .exclude, .node, .kind, .kinds, .labels, .user, .ns:
             .init(.anyText)
         case .resource, .confirm: .init(.anyText, .required)
         case .minRevision, .after, .since: .init(.revision)

@@ -143,7 +143,7 @@ final class Authenticator: EnvironmentAccess {
         if let rejection = known.authorizer.rejection(of: required) {
             var problem = HTTPAPI.problem(rejection)
             if let namespace = configuration.namespace, case .denied = rejection {
-                problem.detail += " in the namespace '\(namespace)'"
+                problem.detail += " in the namespace '\(Namespace.split(namespace).namespace)'"
             }
             if principal.token != nil, case .denied = rejection,
                 permissions.authorizer(Principal(user: principal.user)).rejection(of: required) == nil

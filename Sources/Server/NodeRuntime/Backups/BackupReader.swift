@@ -48,7 +48,7 @@ struct BackupReader: ~Copyable {
             }
             guard let header = header.take() else { return nil }
             let name = String(header.name.dropLast(Self.suffix.count))
-            guard header.name.hasSuffix(Self.suffix), Namespace.isValidName(name),
+            guard header.name.hasSuffix(Self.suffix), Namespace.isValidName(Namespace.split(name).namespace),
                 (name == Namespace.defaultName) == (offset == 0)
             else { throw BackupError("it is a tar archive, but was not written by parley backup") }
             let backup = try load(after: [], size: header.size, progress)

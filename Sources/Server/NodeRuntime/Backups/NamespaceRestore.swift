@@ -35,11 +35,20 @@ struct NamespaceRestore {
         for namespace in root.keyspace.namespaces() {
             origins[Namespace.clusterID(of: namespace.group, in: root.header.cluster)] = namespace.name
         }
-        for name in choices.files.keys.sorted() + choices.omitted where root.keyspace.namespace(name) == nil {
-            throw .usage("the backup has no namespace '\(name)'")
+        for name in choices.files.keys.sorted() + choices.omitted {
+            guard let first = root.keyspace.shards(of: name).first else {
+                throw .usage("the backup has no namespace '\(name)'")
+            }
+            if choices.files[name] != nil, first.name != name {
+                throw .usage(
+                    "'\(name)' has shards: give each its own file, as in --namespace \(first.name)=FILE")
+            }
+            if choices.files[name] == nil, first.baseName != name {
+                throw .usage("a single shard can't be left out, only all of '\(first.baseName)'")
+            }
         }
         for name in choices.omitted {
-            guard choices.files[name] == nil else {
+            guard !choices.files.keys.contains(where: { Namespace.split($0).namespace == name }) else {
                 throw .usage("the namespace '\(name)' is both restored and left out")
             }
             root.keyspace.removeNamespace(name)
@@ -72,7 +81,12 @@ struct NamespaceRestore {
     mutating func restore(
         _ name: String, from backup: consuming LoadedBackup, _ progress: BackupProgressHandler
     ) throws(StartError) {
-        if let origin = origins[backup.header.cluster], origin != name {
+        guard let origin = origins[backup.header.cluster] else {
+            throw .usage(
+                "the backup given for the namespace '\(name)' is that of another cluster, or of an earlier "
+                    + "or later namespace with that name")
+        }
+        guard origin == name else {
             throw .usage("the backup given for the namespace '\(name)' is that of '\(origin)'")
         }
         guard let namespace = pending.removeValue(forKey: name),
@@ -94,8 +108,10 @@ struct NamespaceRestore {
     func checkComplete() throws(StartError) {
         guard let first = names.first else { return }
         throw .usage(
-            "the backup lists namespaces whose data it does not contain (\(names.joined(separator: ", "))): "
-                + "for each, add --namespace \(first)=FILE or --without-namespace \(first)")
+            "the backup lists namespaces whose data it does not contain "
+                + "(\(names.joined(separator: ", "))): for each, add --namespace \(first)=FILE or "
+                + "--without-namespace \(Namespace.split(first).namespace)"
+        )
     }
 
     /// Removes what a failed restore has written, so that it can be repeated.

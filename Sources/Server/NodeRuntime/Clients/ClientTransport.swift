@@ -21,6 +21,8 @@ protocol ClientTransport: AnyObject {
     func isWaiting(_ handle: RequestHandle) -> Bool
     func isStreaming(_ handle: RequestHandle) -> Bool
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo
+    /// Nil unless another node has relayed the request.
+    func origin(of handle: RequestHandle) -> RelayOrigin?
 
     /// Unsent bytes of all responses.
     var bufferedOutput: Int { get }

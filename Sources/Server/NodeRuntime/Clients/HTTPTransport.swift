@@ -16,6 +16,9 @@ final class HTTPTransport: EnvironmentAccess {
     private var server: HTTPServer
     private var inbound: [Inbound]
     private var handles = RequestHandleTable()
+    private var origins = RelayOrigins()
+    /// The connections whose relayed request has ended in this turn.
+    private var finishedRelays: [ConnectionID] = []
 
     /// `inbound` holds the requests that arrived before the event loop started.
     init(environment: NodeEnvironment, server: consuming HTTPServer, inbound: [Inbound]) {
@@ -62,12 +65,40 @@ final class HTTPTransport: EnvironmentAccess {
         inbound.removeAll(keepingCapacity: true)
     }
 
-    func flush(on poller: borrowing Poller) { server.flush(at: now, on: poller, into: &inbound) }
+    func flush(on poller: borrowing Poller) {
+        server.flush(at: now, on: poller, into: &inbound)
+        guard !finishedRelays.isEmpty else { return }
+        // An idle connection of a relaying node must not count against its last client's limit.
+        for connection in finishedRelays where !server.isWaiting(connection) {
+            server.assign(connection, to: 0)
+        }
+        finishedRelays.removeAll(keepingCapacity: true)
+    }
 
     func setReservedSlots(_ count: Int) { server.setReservedSlots(count) }
 
+    // MARK: Relayed requests
+
+    func setOrigin(_ origin: RelayOrigin) { origins.insert(origin) }
+
+    /// Treats a relayed request as if its client had been connected to this node and had disconnected.
+    func closeRelayed(_ id: RelayMessage.ID) {
+        guard let origin = origins[id], isWaiting(origin.handle),
+            let connection = handles.openConnection(of: origin.handle)
+        else { return }
+        origin.hasClientClosed = true
+        server.close(connection)
+        inbound.append(.closed(connection))
+    }
+
+    private func markedAsRelayed(_ response: consuming Response) -> Response {
+        response.addField(RelayMessage.servedHeader, "1" as StaticString)
+        return response
+    }
+
     // MARK: Statistics and shutdown
 
+    var boundAddress: SocketAddress { server.boundAddress }
     var counters: HTTPServer.Counters { server.counters }
     var openConnections: Int { server.openConnections }
     var maxConnections: Int { server.maxConnections }
@@ -92,16 +123,22 @@ final class HTTPTransport: EnvironmentAccess {
 extension HTTPTransport: ClientTransport {
     func respond(to handle: RequestHandle, _ response: Response) {
         guard let connection = handles.finish(handle) else { return }
-        server.respond(to: connection, response, at: now, into: &inbound)
+        guard origins[handle] != nil else {
+            return server.respond(to: connection, response, at: now, into: &inbound)
+        }
+        server.respond(to: connection, markedAsRelayed(response), at: now, into: &inbound)
+        finishedRelays.append(connection)
     }
 
     func endStream(_ handle: RequestHandle, _ last: [UInt8]) {
         guard let connection = handles.finish(handle) else { return }
         server.endStream(connection, last, at: now, into: &inbound)
+        if origins[handle] != nil { finishedRelays.append(connection) }
     }
 
     func beginStream(_ handle: RequestHandle, _ head: Response, length: Int?, isFinite: Bool) -> Bool {
         guard let connection = handles.openConnection(of: handle) else { return false }
+        let head = origins[handle] == nil ? head : markedAsRelayed(head)
         return server.beginStream(connection, head, length: length, isFinite: isFinite, at: now)
     }
 
@@ -125,7 +162,10 @@ extension HTTPTransport: ClientTransport {
         return server.isStreaming(connection)
     }
 
+    func origin(of handle: RequestHandle) -> RelayOrigin? { origins[handle] }
+
     func connectionInfo(of handle: RequestHandle) -> ConnectionInfo {
+        if let origin = origins[handle] { return origin.client }
         guard let connection = handles.connection(of: handle) else { return ConnectionInfo() }
         return server.connectionInfo(of: connection)
     }

@@ -29,6 +29,8 @@ final class Responder: LoopComponent {
     private(set) var nativeAPI: HTTPAPI
     /// The path under which a namespace is served.
     private let pathPrefix: String?
+    /// The name of the shard, if the namespace has several.
+    private let shard: String?
     /// Runs the close hooks of all components.
     private var onClosed: (RequestHandle) -> Void = { _ in }
 
@@ -52,6 +54,7 @@ final class Responder: LoopComponent {
         self.nativeAPI = nativeAPI
         api = nativeAPI
         pathPrefix = nativeAPI.settings.pathPrefix
+        shard = environment.configuration.namespace.flatMap { Namespace.split($0).shard == nil ? nil : $0 }
     }
 
     func register(with scheduler: TurnScheduler) {
@@ -80,6 +83,7 @@ final class Responder: LoopComponent {
     /// in the namespace.
     func addHeaders(to response: inout Response, for handle: RequestHandle) {
         if let pathPrefix { response.prefixLinks(with: pathPrefix) }
+        if let shard { response.addField("Parley-Shard", shard) }
         if tracer.trace(of: handle) != nil { tracer.endTrace(of: handle, &response, using: nativeAPI) }
         if let time = clocks.takeResponseTime(for: handle) { nativeAPI.add(time, to: &response) }
     }

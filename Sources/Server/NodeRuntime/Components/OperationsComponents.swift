@@ -30,7 +30,7 @@ struct OperationsComponents {
             doctor: services.doctor, inboxes: services.inboxes, checkpointQueue: process.queues.checkpoints,
             buffers: services.buffers, submitter: services.submitter, diskSpace: diskSpace,
             publish: network.peerSender.publishStatus, measureMemory: { memory?.used() ?? Memory.used() },
-            trimMemory: { memory?.trim() ?? Memory.trim() })
+            trimMemory: { if let memory { memory.trim() } else { Memory.trim() } })
         serviceState = OutOfServiceHandler(
             environment: services.environment, core: services.core, transport: services.transport,
             inFlight: services.inFlight, doctor: services.doctor, streams: services.streams,

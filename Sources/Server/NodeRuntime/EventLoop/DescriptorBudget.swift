@@ -14,6 +14,8 @@ struct DescriptorBudget: Equatable {
     static let peerConnections = 128
     /// Files and outbound peer connections.
     static let internalUse = 96
+    /// The files, pollers and outbound connections of a namespace's replica.
+    static let replicaUse = 20
     /// The most connections that one peer opens to another.
     static let connectionsPerPeer = PeerTransport.Limits().inFlightPerPeer
     /// Further peer connections, in both directions, for the largest cluster of 1,000 members. They are used
@@ -46,6 +48,11 @@ struct DescriptorBudget: Equatable {
         (PeerTransport.Limits().idleConnections + spare) / connectionsPerPeer
     }
 
+    /// Returns how many outbound connections the relay may have beside the open inbound ones.
+    static func relayConnections(descriptors: Int, inbound: Int, replicas: Int) -> Int {
+        max(minClientConnections, descriptors - Self.descriptors(for: inbound) - replicas * replicaUse)
+    }
+
     /// Returns the number of descriptors needed for this many clients.
     static func descriptors(for clients: Int) -> Int { clients + peerConnections + internalUse }
 }
@@ -75,7 +82,8 @@ func makeServer(
         listeningOn: configuration.listen, limits: limits, maxConnections: budget.clientConnections,
         reserve: .init(slots: DescriptorBudget.peerConnections) {
             if isPlanted(.peersHaveNoPlaces) { return false }
-            return $0.path.starts(with: "/peer/".utf8)
+            // A relayed request stands for a client.
+            return $0.path.starts(with: "/peer/".utf8) && !$0.path.elementsEqual(RelayMessage.path.utf8)
         },
         name: "parley/\(parleyVersion)", handshakes: handshakes, admission: admission.admit)
 }

@@ -1,5 +1,6 @@
 public import Links
 public import Primitives
+import Store
 public import TLS
 import WAL
 
@@ -24,6 +25,8 @@ public struct NodeConfiguration: Sendable {
     public var replaces: String?
     /// Whether this node's URL in `members` is a guess, because it listens on all interfaces.
     public var guessesURL = false
+    /// The node's failure domains, such as `eu-1a/m7`; empty if they are unknown.
+    public private(set) var zone = ""
     /// The name of the cluster.
     public var clusterName = "parley"
     /// The shared cluster keys. The first encrypts datagrams and authenticates this node to its peers. Any of
@@ -72,6 +75,12 @@ public struct NodeConfiguration: Sendable {
         self.listen = listen
         self.dataDirectory = dataDirectory
         self.members = members
+    }
+
+    /// Sets the zone, or throws if it is invalid.
+    public mutating func setZone(_ zone: String) throws(StartError) {
+        guard NodeReport.isValidZone(zone) else { throw .usage("--zone \(NodeReport.zoneRule)") }
+        self.zone = zone
     }
 }
 

@@ -15,6 +15,7 @@ final class NodeLoop: EnvironmentAccess {
         static let mailbox: UInt64 = 1
         static let signals: UInt64 = 2
         static let datagrams: UInt64 = 3
+        static let relay: UInt64 = 4
     }
 
     let environment: NodeEnvironment
@@ -43,7 +44,7 @@ final class NodeLoop: EnvironmentAccess {
 
     /// Runs until the node has stopped, or failed.
     func run() throws(StartError) {
-        defer { namespaces.host.close() }
+        defer { namespaces.close() }
         try prepare()
         while true {
             turn()
@@ -77,9 +78,7 @@ final class NodeLoop: EnvironmentAccess {
         scheduler.run(.effects)
         scheduler.run(.afterEffects)
         scheduler.run(.deliver)
-        namespaces.host.followRoot(on: poller)
-        namespaces.router.retryParked()
-        namespaces.host.runReplicas()
+        namespaces.finishTurn(on: poller)
         scheduler.run(.flush)
         process.http.flush(on: poller)
         scheduler.run(.idle)
@@ -88,7 +87,7 @@ final class NodeLoop: EnvironmentAccess {
     private func waitForEvents() {
         var due = process.http.deadline
         if due > .zero {
-            due = min(due, scheduler.nextDeadline, namespaces.host.deadline, namespaces.router.deadline)
+            due = min(due, scheduler.nextDeadline, namespaces.deadline)
         }
         poller.wait(until: due, into: &ready)
         // Measure the event loop delay from the latest of these times, because a deadline may already have
@@ -110,6 +109,7 @@ final class NodeLoop: EnvironmentAccess {
             case Token.mailbox: drainMailbox()
             case Token.signals: handleSignals()
             case Token.datagrams: components.cluster.gossip.receive()
+            case Token.relay: namespaces.relay.client.drainReports()
             default: namespaces.host.handle(event)
             }
         }
@@ -140,9 +140,11 @@ final class NodeLoop: EnvironmentAccess {
             case .closed(let handle):
                 scheduler.requestClosed(handle)
                 namespaces.router.replica(serving: handle)?.requestClosed(handle)
+                namespaces.relay.requestClosed(handle)
             case .drained(let handle):
                 components.hostedReplica.watches.reportUnsent(on: handle)
                 namespaces.router.replica(serving: handle)?.requestDrained(handle)
+                namespaces.relay.requestDrained(handle)
             }
         }
     }

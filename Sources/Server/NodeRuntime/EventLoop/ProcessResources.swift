@@ -19,6 +19,8 @@ struct ProcessResources {
     var peerChannel: any PeerChannel
     /// Starts a further transport with the node's certificates, given its headers and its report handler.
     let makeTransport: ([String], @escaping @Sendable (PeerReport) -> Void) throws -> PeerTransport
+    /// Starts the transport for relayed requests, given the number of connections that it may keep.
+    let makeRelayTransport: (Int) throws -> RelayTransport
     let resolver: DNSResolver
     /// The injected faults; nil unless fault injection is enabled.
     var faultControl: FaultControl?

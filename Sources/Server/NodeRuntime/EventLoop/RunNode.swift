@@ -170,6 +170,8 @@ private func httpLimits(_ memory: MemoryBudget) -> HTTP.Limits {
     limits.bodyLimits = [
         .init(prefix: PeerKeyring.path, bytes: 1 << 10),
         .init(prefix: ClusterView.path, bytes: 1 << 10),
+        // A relayed import has the largest body, and a head around it.
+        .init(prefix: RelayMessage.path, bytes: 65 << 20),
         .init(prefix: "/peer/", bytes: 64 << 20),
         .init(prefix: "/kv/", bytes: 2 << 20),
         // Limit an import to an eighth of the memory, because several copies of it exist while it is parsed.
@@ -258,7 +260,7 @@ private func run(
         datagrams: DatagramTransport(
             socket: resources.socket, environment: environment, processID: processID),
         peerChannel: peers, makeTransport: { try PeerTransport(headers: $0, files: files, report: $1) },
-        resolver: addresses,
+        makeRelayTransport: { try RelayTransport(files: files, idleConnections: $0) }, resolver: addresses,
         faultControl: configuration.enablesFaults ? FaultControl() : nil, queues: queues,
         passwordQueue: passwords, auditFile: auditFile, serverSecrets: secrets, secretFiles: secretFiles,
         machineToken: makeMachineToken(configuration, report), persistedLevel: directory.level,

@@ -43,8 +43,10 @@ final class AccessMirror: LoopComponent, AccessAuthority {
     func includes(_ rootVersion: UInt64) -> Bool { core.node.replica.keyspace.access.mirrors(rootVersion) }
     var hasResults: Bool { !completed.isEmpty }
 
+    /// A quiescent group has no client, so it updates its copy when the next request wakes it.
     private var canPropose: Bool {
-        core.leaderHint != nil && core.node.replica.keyspace.agreedLevel >= .namespaces
+        core.leaderHint != nil && !core.node.replica.raft.isQuiescent
+            && core.node.replica.keyspace.agreedLevel >= .namespaces
     }
 
     private var deadline: Instant {

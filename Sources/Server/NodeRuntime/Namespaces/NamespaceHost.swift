@@ -1,4 +1,5 @@
 import Consensus
+import HTTP
 import NodeCore
 import Platform
 import Primitives
@@ -22,7 +23,21 @@ final class NamespaceHost: EnvironmentAccess {
     private let peerConnections: PeerConnections
     /// The namespaces by name, as of the root replica's last turn.
     private(set) var catalogue: [String: Namespace] = [:]
-    private(set) var replicas: [NamespaceReplica] = []
+    /// The entries of the catalogue that have a replica on this node.
+    private var assigned: [ReplicaDirectory: Namespace] = [:]
+    private(set) var replicas: [NamespaceReplica] = [] {
+        didSet {
+            byGroup = Dictionary(replicas.map { ($0.directory.group, $0) }) { first, _ in first }
+            sleepsUntil = replicas.map { _ in .zero }
+            for (index, replica) in replicas.enumerated() {
+                replica.onWake = { [unowned self] in sleepsUntil[index] = .zero }
+            }
+        }
+    }
+    /// For each quiescent replica its next turn, and zero for the others. Visiting hundreds of idle replicas
+    /// in every turn would cost more than their heartbeats.
+    private var sleepsUntil: [Instant] = []
+    private var byGroup: [GroupID: NamespaceReplica] = [:]
     /// The closed replicas whose threads have not ended yet.
     private var closing: [NamespaceReplica] = []
     /// Why replicas that are assigned to this node could not be opened.
@@ -30,15 +45,19 @@ final class NamespaceHost: EnvironmentAccess {
     private var retryTimes: [ReplicaDirectory: Instant] = [:]
     private var nextReconcile = Instant.zero
     private var isCatalogueStale = true
+    private var needsTrim = false
+    private var untrimmed: Set<GroupID> = []
     private var accessVersion: UInt64 = 0
     /// Called when the catalogue has been read again.
     var onCatalogueChanged: () -> Void = {}
+    /// Called for the hold of a directly connected client, when its replica moves to another node.
+    var onHoldDetached: (HoldDescriptor, Request, Namespace, RequestHandle) -> Void = { _, _, _, _ in }
 
     init(root: RootReplica, peerConnections: PeerConnections) {
         (environment, self.root, self.peerConnections) = (root.environment, root, peerConnections)
     }
 
-    func replica(of group: GroupID) -> NamespaceReplica? { replicas.first { $0.directory.group == group } }
+    func replica(of group: GroupID) -> NamespaceReplica? { byGroup[group] }
 
     /// Returns the directory of this node's replica of a namespace; nil if the node has none.
     func directory(of namespace: Namespace) -> ReplicaDirectory? {
@@ -64,7 +83,9 @@ final class NamespaceHost: EnvironmentAccess {
 
     var deadline: Instant {
         var deadline = root.needsTurn ? .zero : nextReconcile
-        for replica in replicas { deadline = min(deadline, replica.deadline) }
+        for (index, until) in sleepsUntil.enumerated() {
+            deadline = min(deadline, until == .zero ? replicas[index].deadline : until)
+        }
         return deadline
     }
 
@@ -81,19 +102,33 @@ final class NamespaceHost: EnvironmentAccess {
         if environment.isStopping { for replica in replicas { replica.drain() } }
         if accessVersion != root.accessVersion {
             accessVersion = root.accessVersion
-            for replica in replicas { replica.wake() }
+            for replica in replicas where !replica.isQuiescent { replica.wake() }
         }
     }
 
     /// Runs the turns of the replicas that have input or are due.
     func runReplicas() {
-        for replica in replicas where replica.deadline <= now {
+        let now = now
+        for index in replicas.indices where sleepsUntil[index] <= now && replicas[index].deadline <= now {
+            let replica = replicas[index]
+            if replica.hasHolds, !replica.acceptsClients { detachHolds(of: replica) }
             replica.finishTurn()
+            sleepsUntil[index] = replica.isQuiescent ? replica.deadline : .zero
+            // Opening a replica leaves freed buffers behind.
+            if replica.isQuiescent, untrimmed.remove(replica.directory.group) != nil { needsTrim = true }
             if let failure = replica.environment.failure {
                 environment.failure = "namespace \(replica.namespace.name): \(failure)"
             }
             // While the node shuts down, a drained replica stays open, because its peers need its vote.
             if replica.isDrained, !environment.isStopping { nextReconcile = .zero }
+        }
+    }
+
+    /// A node that stops ends the holds of its own clients instead.
+    private func detachHolds(of replica: NamespaceReplica) {
+        guard !environment.isStopping else { return }
+        for (hold, request, handle) in replica.detachHolds() {
+            onHoldDetached(hold, request, replica.namespace, handle)
         }
     }
 
@@ -114,6 +149,10 @@ final class NamespaceHost: EnvironmentAccess {
             let previous = catalogue
             catalogue = Dictionary(uniqueKeysWithValues: namespaces.map { ($0.name, $0) })
             if catalogue != previous { root.persistCommitIndex() }
+            assigned = [:]
+            for namespace in namespaces {
+                if let directory = directory(of: namespace) { assigned[directory] = namespace }
+            }
             isCatalogueStale = false
             onCatalogueChanged()
         }
@@ -121,16 +160,16 @@ final class NamespaceHost: EnvironmentAccess {
         guard !environment.isStopping else { return }
         // The catalogue of a node that is out of service may be wrong, or belong to another cluster.
         let isTrusted = root.core.outOfService == nil && !root.core.node.isRemoved
-        var assigned: [ReplicaDirectory: Namespace] = [:]
-        for namespace in catalogue.values {
-            if let directory = directory(of: namespace) { assigned[directory] = namespace }
-        }
-        if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval }
-        if !isTrusted { assigned = [:] }
+        let isIdle =
+            replicas.count == assigned.count && !needsTrim && !hasChanged && !sleepsUntil.contains(.zero)
+        if !assigned.isEmpty { nextReconcile = now + Self.reconcileInterval * (isIdle ? 10 : 1) }
+        let assigned = isTrusted ? assigned : [:]
         let hasClosed = updateReplicas(assigned, on: poller)
         failures = failures.filter { assigned[$0.key] != nil }
         retryTimes = retryTimes.filter { now < $0.value }
         if isTrusted, hasChanged || hasClosed { deleteObsoleteDirectories() }
+        // The closed replicas have been released by now.
+        if needsTrim { needsTrim = !root.memory.trim() }
         openMissing(assigned, on: poller)
         environment.replicaCount = 1 + replicas.count
         peerConnections.setNamespaceLinks(replicas.reduce(0) { $0 + $1.memberList.peers.count })
@@ -145,18 +184,21 @@ final class NamespaceHost: EnvironmentAccess {
             if let namespace = assigned[replica.directory] {
                 replica.update(namespace)
             } else {
+                detachHolds(of: replica)
                 replica.drain()
             }
             guard replica.isDrained else { continue }
             // A thread that copies a backup may keep the mailbox open for much longer.
             poller.remove(number: replica.mailbox.wakeup.descriptor.number)
             replica.close()
+            untrimmed.remove(replica.directory.group)
             closing.append(replica)
         }
-        replicas.removeAll(where: \.isDrained)
+        if replicas.contains(where: \.isDrained) { replicas.removeAll(where: \.isDrained) }
         let closed = closing.filter { $0.hasClosed() }
         for replica in closed { replica.join() }
         closing.removeAll { replica in closed.contains { $0 === replica } }
+        if !closed.isEmpty { needsTrim = true }
         if !closing.isEmpty { nextReconcile = now + Self.openInterval }
         return !closed.isEmpty
     }
@@ -167,7 +209,8 @@ final class NamespaceHost: EnvironmentAccess {
 
     private func deleteObsoleteDirectories() {
         let lastGroup = root.core.node.replica.keyspace.lastGroupID
-        for directory in ReplicaDirectory.all(in: configuration.dataDirectory) {
+        for directory in ReplicaDirectory.all(in: configuration.dataDirectory)
+        where assigned[directory] == nil {
             guard directory.isObsolete(in: catalogue.values, lastGroup: lastGroup),
                 !isInUse(directory)
             else { continue }
@@ -182,8 +225,10 @@ final class NamespaceHost: EnvironmentAccess {
 
     private func openMissing(_ assigned: [ReplicaDirectory: Namespace], on poller: borrowing Poller) {
         var hasCreated = false
-        for (directory, namespace) in assigned.sorted(by: { $0.key.group < $1.key.group }) {
-            guard replica(of: directory.group) == nil, retryTimes[directory] == nil, !isInUse(directory)
+        for (directory, namespace) in assigned.filter({ byGroup[$0.key.group] == nil }).sorted(by: {
+            $0.key.group < $1.key.group
+        }) {
+            guard retryTimes[directory] == nil, !isInUse(directory)
             else { continue }
             // A sole replica has no peer that could reveal that the node's data is an old copy. The root
             // replica abstains until its own peers have ruled that out.
@@ -222,6 +267,7 @@ final class NamespaceHost: EnvironmentAccess {
                 throw error
             }
             replicas.append(replica)
+            untrimmed.insert(directory.group)
             failures[directory] = nil
             report(.notice("namespace \(namespace.name): this node has a replica in \(directory.path)"))
         } catch {

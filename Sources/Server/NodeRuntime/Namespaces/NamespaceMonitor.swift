@@ -14,31 +14,64 @@ final class NamespaceMonitor: EnvironmentAccess {
     let environment: NodeEnvironment
     private let root: RootReplica
     private let host: NamespaceHost
+    private let relay: RelayService
     /// When the doctor first saw each version of a namespace that is being created or moved.
     private var changes: [GroupID: (version: UInt64, since: Instant)] = [:]
 
-    init(root: RootReplica, host: NamespaceHost) {
-        (environment, self.root, self.host) = (root.environment, root, host)
+    init(root: RootReplica, host: NamespaceHost, relay: RelayService) {
+        (environment, self.root, self.host, self.relay) = (root.environment, root, host, relay)
     }
 
-    var memoryBytes: Int { host.replicas.reduce(0) { $0 + $1.core.node.replica.memoryUsage.total } }
+    var memoryBytes: Int { host.replicas.reduce(0) { $0 + $1.memoryBytes } }
 
     var counts: NamespaceMetrics.Counts {
         NamespaceMetrics.Counts(
-            namespaces: host.catalogue.count, replicas: host.replicas.count + host.failures.count,
+            namespaces: Set(host.catalogue.values.map(\.baseName)).count,
+            replicas: host.replicas.count + host.failures.count,
             unhealthy: host.failures.count
                 + host.replicas.count { isLeaderless($0) || failure(of: $0) != nil },
             failedBackups: host.replicas.count {
                 $0.components.operations.backups.schedule.map { $0.failure != nil || $0.isOverdue } ?? false
-            })
+            }, quiescent: host.replicas.count { $0.core.node.replica.raft.isQuiescent },
+            moving: host.catalogue.values.count(where: \.isMoving), relayed: relay.client.callCount)
     }
 
     func checks() -> [any DiagnosticCheck] {
         let live = root.liveNodes
         let groups = Set(host.catalogue.values.map(\.group))
         changes = changes.filter { groups.contains($0.key) }
-        return host.catalogue.values.map { stats(of: $0, live: live) }
+        // Each node reports on the groups that it hosts, and the leader on all, because a group may have no
+        // node left that could.
+        let isLeader = root.core.node.replica.raft.role == .leader
+        let entries = host.catalogue.values.filter { isLeader || $0.replica(on: memberList.localID) != nil }
+        return entries.map { stats(of: $0, live: live) }
+            + (isLeader && !entries.isEmpty ? [placementStats(live: live)] : [])
             + host.replicas.flatMap(\.components.operations.backups.stats)
+    }
+
+    private func placementStats(live: Set<NodeID>) -> PlacementStats {
+        let keyspace = root.core.node.replica.keyspace
+        let members = keyspace.memberList.active
+        var (stats, zones) = (PlacementStats(), [NodeID: Substring]())
+        for member in members {
+            let placement = keyspace.placement(of: member.id)
+            zones[member.id] = placement.report.zone.split(separator: "/").first
+            guard placement.isDraining else { continue }
+            let hosted = host.catalogue.values.filter { $0.replica(on: member.id) != nil }
+            if !hosted.isEmpty, hosted.allSatisfy(\.isSettled) { stats.stalledDrains.append(member.name) }
+        }
+        stats.isPaused = keyspace.placementSettings.isPaused
+        let unreachable = members.count { !live.contains($0.id) }
+        stats.suspendsRepairs =
+            members.count > 3 && PlacementPlanner.suspendsRepairs(unreachable: unreachable, of: members.count)
+        guard Set(zones.values).count > 1 else { return stats }
+        stats.inOneZone = host.catalogue.values.filter { namespace in
+            let used = namespace.voters.compactMap { zones[$0.node] }
+            return namespace.isSettled && namespace.voters.count > 1
+                && used.contains { zone in used.count { $0 == zone } * 2 > namespace.voters.count }
+        }
+        .map(\.name).sorted()
+        return stats
     }
 
     private func stats(of namespace: Namespace, live: Set<NodeID>) -> NamespaceStats {
@@ -58,6 +91,10 @@ final class NamespaceMonitor: EnvironmentAccess {
         if let replica = host.replica(of: namespace.group) {
             reason = failure(of: replica)
             stats.hasNoLeader = isLeaderless(replica) && replica.acceptsClients && namespace.isReady
+            // Gossip is slow to notice failures after a restart, but each election attempt tests the links.
+            let silent = stats.hasNoLeader ? replica.components.services.quorum.unreachableMembers : []
+            stats.unreachable = namespace.voters.filter { !live.contains($0.node) || silent.contains($0.id) }
+                .map(\.nodeName)
         }
         stats.localFailure = reason.map { ($0, directory.path) }
         return stats
@@ -70,7 +107,7 @@ final class NamespaceMonitor: EnvironmentAccess {
     }
 
     private func isLeaderless(_ replica: NamespaceReplica) -> Bool {
-        guard !replica.core.node.replica.raft.isReady else { return false }
+        guard !replica.core.node.replica.raft.isReady, !replica.isWaking else { return false }
         return now - (replica.core.node.replica.currentAsOf ?? replica.environment.startedAt)
             > Self.leaderTimeout
     }
@@ -78,9 +115,12 @@ final class NamespaceMonitor: EnvironmentAccess {
 
 /// The metrics of the namespaces. They name none, because `/metrics` is public.
 struct NamespaceMetrics {
-    struct Counts { var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0 }
+    struct Counts {
+        var namespaces = 0, replicas = 0, unhealthy = 0, failedBackups = 0, quiescent = 0, moving = 0,
+            relayed = 0
+    }
 
-    private let namespaces, replicas, unhealthy, failedBackups: Metrics.Gauge
+    private let namespaces, replicas, unhealthy, failedBackups, quiescent, moving, relayed: Metrics.Gauge
 
     init(_ metrics: inout Metrics) {
         namespaces = metrics.gauge(
@@ -93,6 +133,13 @@ struct NamespaceMetrics {
         failedBackups = metrics.gauge(
             "parley_namespace_backups_failed",
             help: "Namespace replicas on this node whose scheduled backup has failed or is overdue.")
+        quiescent = metrics.gauge(
+            "parley_namespace_replicas_quiescent",
+            help: "Namespace replicas on this node whose group is idle.")
+        moving = metrics.gauge(
+            "parley_namespace_moves", help: "Namespaces and shards whose replicas are moving.")
+        relayed = metrics.gauge(
+            "parley_relayed_requests", help: "Requests that this node is relaying to replicas.")
     }
 
     func set(_ counts: Counts, in metrics: inout Metrics) {
@@ -100,5 +147,8 @@ struct NamespaceMetrics {
         metrics.set(replicas, to: counts.replicas)
         metrics.set(unhealthy, to: counts.unhealthy)
         metrics.set(failedBackups, to: counts.failedBackups)
+        metrics.set(quiescent, to: counts.quiescent)
+        metrics.set(moving, to: counts.moving)
+        metrics.set(relayed, to: counts.relayed)
     }
 }

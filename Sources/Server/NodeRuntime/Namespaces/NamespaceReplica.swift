@@ -33,6 +33,14 @@ final class NamespaceReplica: EnvironmentAccess {
     private var nextTurn = Instant.zero
     /// Whether the deadline depends on what clients read, which changes outside this replica's turns.
     private var hasOutput = false
+    /// Whether the group is quiescent, or this replica has not heard from its leader since.
+    private(set) var isWaking = false
+    /// The requests that may become holds, by connection slot. A hold that outlives this replica needs its
+    /// credentials.
+    private var holdRequests: [UInt32: Request] = [:]
+    /// Called when a turn begins.
+    var onWake: () -> Void = {}
+    private var detachedHolds: Set<RequestHandle> = []
 
     /// Opens the replica's data directory, or creates it, and starts its threads.
     init(_ namespace: Namespace, in directory: ReplicaDirectory, root: RootReplica) throws {
@@ -43,6 +51,7 @@ final class NamespaceReplica: EnvironmentAccess {
         (settings.newDisk, settings.hasPeers) = (Entropy.seed(), namespace.replicas.count > 1)
         settings.replicaLimits.entryCacheBytes = min(
             settings.replicaLimits.entryCacheBytes, root.environment.memoryBudget.limit / 256)
+        settings.replicaLimits.quiescenceDelay = configuration.heartbeat * 50
         try Files.createDirectory(ReplicaDirectory.parent(in: root.configuration.dataDirectory))
         try Files.syncDirectory(root.configuration.dataDirectory)
         let seed = Entropy.seed()
@@ -71,7 +80,7 @@ final class NamespaceReplica: EnvironmentAccess {
             of: directory.path, salt: restored.directory.identity?.salt ?? 0)
         let components = NodeComponents(
             core: core, process: process, scheduler: scheduler, host: .init(root: root, locator: locator))
-        let mirror = AccessMirror(services: components.services, root: root, namespace: namespace.name)
+        let mirror = AccessMirror(services: components.services, root: root, namespace: namespace.baseName)
         let placement = PlacementFollower(
             services: components.services, root: root, namespace: namespace)
         components.authenticator.authority = mirror
@@ -131,8 +140,21 @@ final class NamespaceReplica: EnvironmentAccess {
         return isVoter && !core.node.isRemoved && !environment.isStopping && core.outOfService == nil
     }
 
+    var servesRequests: Bool { acceptsClients && placement.namespace.isReady }
+    var isQuiescent: Bool { core.node.replica.raft.isQuiescent }
+    var memoryBytes: Int { core.node.replica.memoryUsage.total }
+
+    /// Whether the replica knows how fresh its state is, and has this version of the permissions.
+    func isReady(accessVersion: UInt64?) -> Bool { !isWaking && accessVersion.map(mirror.includes) ?? true }
+
+    /// Keeps the group from quiescing, or wakes it.
+    func recordActivity() {
+        wake()
+        core.node.wake(at: now, wall: logTime)
+    }
+
     func update(_ namespace: Namespace) {
-        if namespace != placement.namespace { nextTurn = .zero }
+        if namespace != placement.namespace { recordActivity() }
         placement.namespace = namespace
         locator.update(namespace)
     }
@@ -147,6 +169,7 @@ final class NamespaceReplica: EnvironmentAccess {
     /// Begins a turn, if none has begun. Every input to the components must follow this call.
     func wake() {
         guard !isInTurn else { return }
+        onWake()
         (isInTurn, environment.now) = (true, max(now, root.now))
         environment.replicaCount = root.environment.replicaCount
         components.services.clocks.updateWallTime()
@@ -155,12 +178,16 @@ final class NamespaceReplica: EnvironmentAccess {
 
     func finishTurn() {
         wake()
+        let replica = components.hostedReplica
+        core.node.setHasClients(
+            hasOutput || !replica.isIdle || !replica.holds.isEmpty || environment.isStopping
+                || !placement.namespace.isSettled)
         for phase in Self.closingPhases { scheduler.run(phase) }
-        isInTurn = false
+        (isInTurn, isWaking) = (false, core.isUnconfirmed)
         hasOutput =
             components.hostedReplica.hasOutput || !components.services.buffers.isEmpty
             || !components.operations.downloads.isEmpty
-        nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep)
+        nextTurn = min(scheduler.nextDeadline, now + Self.maxSleep * (isQuiescent ? 20 : 1))
     }
 
     func drainMailbox() {
@@ -172,11 +199,27 @@ final class NamespaceReplica: EnvironmentAccess {
 
     func route(_ request: Request, on handle: RequestHandle) {
         wake()
+        if !request.path.starts(with: "/kv/".utf8), !request.path.starts(with: "/peer/".utf8) {
+            holdRequests[handle.slot] = request
+            holdRequests[handle.slot]?.body = []
+        }
         components.requestRouter.route(request, on: handle)
     }
 
+    /// Gives up the holds if the replica is moving away, and returns those that this node must relay.
+    func detachHolds() -> [(HoldDescriptor, Request, RequestHandle)] {
+        wake()
+        return components.hostedReplica.holds.detachAll().compactMap { handle, hold in
+            detachedHolds.insert(handle)
+            return holdRequests[handle.slot].map { (hold, $0, handle) }
+        }
+    }
+
+    var hasHolds: Bool { !components.hostedReplica.holds.isEmpty }
+
     func requestClosed(_ handle: RequestHandle) {
         wake()
+        holdRequests[handle.slot] = nil
         scheduler.requestClosed(handle)
     }
 
@@ -190,7 +233,7 @@ final class NamespaceReplica: EnvironmentAccess {
     /// Transfers leadership, ends streams and finishes the requests in flight.
     func drain() {
         guard !environment.isStopping else { return }
-        wake()
+        recordActivity()
         components.shutdown.requestStop()
     }
 
@@ -199,9 +242,11 @@ final class NamespaceReplica: EnvironmentAccess {
     /// Asks the threads to stop, and disconnects the clients that still wait for a response.
     func close() {
         let transport = components.services.transport
-        for (handle, _) in components.services.inFlight.all where transport.isWaiting(handle) {
+        for (handle, _) in components.services.inFlight.all
+        where transport.isWaiting(handle) && !detachedHolds.contains(handle) {
             transport.close(handle)
         }
+        onWake = {}
         mirror.cancel()
         locator.stop()
         threads.requestStop()

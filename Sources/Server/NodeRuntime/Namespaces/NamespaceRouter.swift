@@ -5,52 +5,34 @@ import Primitives
 import Replication
 import Store
 
-/// Passes each request to the replica that it addresses: the root replica, or one of a namespace.
+/// Passes each request to the replica that it addresses: the root replica, a namespace's replica on this
+/// node, or one on another node.
 final class NamespaceRouter: EnvironmentAccess {
-    /// A client request for a namespace. Its path no longer has the prefix.
-    private final class Pending {
-        let request: Request, handle: RequestHandle, name: String, scope: RouteScope
-        /// The version of the permissions that this node had when the request began to wait for them.
-        var accessVersion: UInt64?
-        var deadline: Instant?
-        /// The state of the check whether an unknown namespace has just been created through another node.
-        var lookup = Lookup.notStarted
-
-        enum Lookup { case notStarted, running, finished(ProblemCode?) }
-
-        init(_ request: Request, on handle: RequestHandle, name: String, scope: RouteScope) {
-            (self.request, self.handle, self.name, self.scope) = (request, handle, name, scope)
-        }
-    }
-
-    private static let retryInterval = Instant.TimeAmount.milliseconds(50)
     private static let peerPaths = ["/peer/messages", "/peer/snapshots/", VoteEligibilityCheck.path]
 
     let environment: NodeEnvironment
     private let root: RootReplica
     private let rootRouter: RequestRouter
     private let host: NamespaceHost
+    private let relay: RelayService
     private let responder: NamespaceResponder
-    /// The requests that wait for a namespace to become available, at most one per connection.
-    private var parked: [Pending] = []
-    private var parkedBytes = 0
-    private var nextRetry = Instant.never
-    /// For each group, the oldest version of the permissions that a parked request waits for.
-    private var awaitedVersions: [GroupID: UInt64] = [:]
+    private var parked: ParkedRequests
     /// The group that served the last namespace request in each connection slot.
     private var groups: [GroupID?] = []
 
-    init(root: RootReplica, rootRouter: RequestRouter, host: NamespaceHost) {
+    init(root: RootReplica, rootRouter: RequestRouter, host: NamespaceHost, relay: RelayService) {
         (environment, self.root, self.rootRouter, self.host) = (root.environment, root, rootRouter, host)
-        responder = NamespaceResponder(root: root)
-        host.onCatalogueChanged = { [unowned self] in retrySoon() }
+        (self.relay, responder) = (relay, NamespaceResponder(root: root))
+        parked = ParkedRequests(byteLimit: environment.memoryBudget.share(of: 64 << 20))
     }
 
     func route(_ request: Request, on handle: RequestHandle) {
         if let path = NamespacePath(request.path) { return routeClient(request, path, on: handle) }
-        if request.path.starts(with: "/peer/".utf8), let group = request.fieldText("parley-group") {
+        guard request.path.starts(with: "/peer/".utf8) else { return rootRouter.route(request, on: handle) }
+        if let group = request.fieldText("parley-group") {
             return routePeer(request, group: UInt64(group).map { GroupID($0) }, on: handle)
         }
+        if request.path.elementsEqual(RelayMessage.path.utf8) { return routeRelayed(request, on: handle) }
         rootRouter.route(request, on: handle)
     }
 
@@ -65,6 +47,8 @@ final class NamespaceRouter: EnvironmentAccess {
         replica.route(request, on: handle)
     }
 
+    // MARK: Peers
+
     private func routePeer(_ request: Request, group: GroupID?, on handle: RequestHandle) {
         let (gate, connection) = (root.process.gate, root.services.transport.connectionInfo(of: handle))
         guard Self.peerPaths.contains(where: { request.path.starts(with: $0.utf8) }),
@@ -78,97 +62,209 @@ final class NamespaceRouter: EnvironmentAccess {
             handle, .namespaceUnavailable, "this node has no replica of the Raft group")
     }
 
+    private func routeRelayed(_ request: Request, on handle: RequestHandle) {
+        let (gate, http) = (root.process.gate, root.process.http)
+        // The message names the client's certificate, so it must come from a node.
+        guard gate.rejection(of: request, from: http.connectionInfo(of: handle)) == nil,
+            gate.admitsRelay(request, from: http.connectionInfo(of: handle))
+        else { return root.services.responder.rejectUnprovenPeer(on: handle) }
+        guard request.method == .post, let message = try? RelayMessage(decoding: request.body) else {
+            return root.services.responder.rejectPeer(
+                handle, .badRequest, "the body is not a relayed request")
+        }
+        guard message.cluster == memberList.cluster, message.recipient == memberList.localID else {
+            return root.services.responder.rejectPeer(
+                handle, .misdirectedHost, "the request is for another node")
+        }
+        guard let content = message.content else {
+            http.closeRelayed(message.id)
+            return http.respond(to: handle, Response(status: 204))
+        }
+        guard let replica = host.replica(of: content.group), replica.servesRequests, nodeProblem == nil,
+            RouteScope(content.request.method, content.request.path[...]) == .namespace
+        else {
+            let failure = host.catalogue.values.first { $0.group == content.group }.flatMap(self.failure(of:))
+            let detail = failure.map { "its replica does not work: \($0)" } ?? nodeProblem?.detail
+            return root.services.responder.rejectPeer(
+                handle, .namespaceUnavailable, detail ?? "it has no replica")
+        }
+        http.setOrigin(
+            RelayOrigin(id: message.id, handle: handle, client: content.client, hold: content.hold))
+        let pending = NamespaceRequest(
+            content.request, on: handle, name: replica.namespace.name, scope: .namespace)
+        (pending.relayedTo, pending.hasShard) = (content.group, true)
+        pending.accessVersion = max(content.accessVersion, root.accessVersion)
+        serveOrPark(pending)
+    }
+
+    // MARK: Clients
+
     private func routeClient(_ original: Request, _ path: NamespacePath, on handle: RequestHandle) {
         var request = original
         request.path = Array(path.rest)
-        let name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
+        var name = String(decoding: PercentEncoding.decode(path.name) ?? [], as: UTF8.self)
+        if let shard = path.shard { name += "." + String(decoding: shard, as: UTF8.self) }
         let scope = RouteScope(request.method, path.rest)
         let isDefault = name == Namespace.defaultName && !request.path.starts(with: "/peer/".utf8)
         if scope == .cluster || isDefault { return rootRouter.route(request, on: handle) }
-        let pending = Pending(request, on: handle, name: name, scope: scope)
-        if serve(pending) { return }
-        guard
-            parkedBytes + request.body.count <= environment.memoryBudget.share(of: 64 << 20) || parked.isEmpty
-        else { return reject(pending, Problem(.overloaded, "too many requests wait for a namespace")) }
-        if parked.isEmpty { nextRetry = now + Self.retryInterval }
-        parked.append(pending)
-        parkedBytes += request.body.count
+        serveOrPark(NamespaceRequest(request, on: handle, name: name, scope: scope))
     }
 
-    // MARK: Parked requests
+    var deadline: Instant { parked.deadline { host.replica(of: $0)?.isReady(accessVersion: $1) ?? true } }
 
-    var deadline: Instant {
-        guard !parked.isEmpty else { return .never }
-        let hasCaughtUp = awaitedVersions.contains { host.replica(of: $0)?.mirror.includes($1) ?? true }
-        return hasCaughtUp ? .zero : nextRetry
-    }
+    func retrySoon() { parked.retrySoon() }
 
     func retryParked() {
         guard deadline <= now else { return }
-        let waiting = parked
-        (parked, awaitedVersions, nextRetry) = ([], [:], now + Self.retryInterval)
-        parked = waiting.filter { root.services.transport.isWaiting($0.handle) && !serve($0) }
-        parkedBytes = parked.reduce(0) { $0 + $1.request.body.count }
+        for pending in parked.removeAll() where root.services.transport.isWaiting(pending.handle) {
+            serveOrPark(pending)
+        }
     }
 
-    private func retrySoon() { if !parked.isEmpty { nextRetry = .zero } }
+    private func serveOrPark(_ pending: NamespaceRequest) {
+        guard !serve(pending), !parked.add(pending, at: now) else { return }
+        reject(pending, Problem(.overloaded, "too many requests wait for a namespace"))
+    }
 
-    /// Serves, redirects or rejects a request. Returns false if it must wait.
-    private func serve(_ pending: Pending) -> Bool {
-        if let problem = immediateProblem(of: pending) {
-            reject(pending, problem)
-            return true
+    /// Serves, relays or rejects a request. Returns false if it must wait.
+    private func serve(_ pending: NamespaceRequest) -> Bool {
+        if let problem = nodeProblem ?? scopeProblem(of: pending) { return reject(pending, problem) }
+        guard let namespace = host.catalogue[pending.name] ?? firstShard(of: pending) else {
+            return serveUnknown(pending)
         }
-        guard let namespace = host.catalogue[pending.name] else { return serveUnknown(pending) }
+        if namespace.sharding.count > 1, !pending.hasShard {
+            return chooseShard(for: pending, namespace.sharding)
+        }
         let replica = host.replica(of: namespace.group)
-        if let replica, pending.scope == .replica || replica.acceptsClients && namespace.isReady {
-            // The replica authorizes requests with its copy of the permissions, so a token that this node
-            // knows to be revoked must not reach it first.
-            let version = pending.accessVersion ?? root.accessVersion
-            guard pending.scope == .replica || replica.mirror.includes(version) else {
-                pending.accessVersion = version
-                awaitedVersions[namespace.group] = min(version, awaitedVersions[namespace.group] ?? .max)
-                return expire(
-                    pending, "has not adopted a change of users or permissions; it may have no quorum")
-            }
+        if let replica, pending.scope == .replica || replica.servesRequests,
+            pending.relayedTo ?? namespace.group == namespace.group
+        {
+            return serve(pending, by: replica)
+        }
+        guard pending.relayedTo == nil else {
+            return reject(
+                pending, Problem(.namespaceUnavailable, "the replica has left \(configuration.name)"))
+        }
+        guard namespace.isReady else { return waitForCreation(of: namespace, pending) }
+        return serveElsewhere(pending, namespace)
+    }
+
+    private func serve(_ pending: NamespaceRequest, by replica: NamespaceReplica) -> Bool {
+        // Scraping the metrics must not keep a group awake.
+        guard !pending.request.path.elementsEqual("/metrics".utf8) else {
             pass(pending.request, to: replica, on: pending.handle)
             return true
         }
-        guard namespace.isReady else {
-            let nodes = namespace.replicas.map(\.nodeName).joined(separator: ", ")
-            return expire(pending, "is still being created, which needs all of \(nodes)")
-        }
-        let failure = host.directory(of: namespace).flatMap { host.failures[$0] }
-        // Wait for a replica that is about to open, because the others may be opening too.
-        let isOpening =
-            replica == nil && failure == nil && namespace.replica(on: memberList.localID)?.isVoter == true
-            && !root.core.node.isRemoved
-        let cause = failure ?? replica?.core.outOfService?.reason
-        if let cause, namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
-            reject(
+        replica.recordActivity()
+        // The replica authorizes requests with its copy of the permissions, so a token that is known to be
+        // revoked must not reach it first.
+        let version = pending.scope == .replica ? nil : pending.accessVersion ?? root.accessVersion
+        guard replica.isReady(accessVersion: version) else {
+            pending.accessVersion = version
+            parked.wait(for: replica.directory.group, accessVersion: version ?? 0)
+            return expire(
                 pending,
-                Problem(
-                    .namespaceUnavailable, "the only replica of '\(pending.name)' does not work: \(cause)"))
-            return true
+                replica.isWaking
+                    ? "was idle, and has not heard from its leader since"
+                    : "has not adopted a change of users or permissions; it may have no quorum")
         }
-        let others = isOpening ? [] : replicaURLs(of: namespace, for: pending.handle)
-        guard !others.isEmpty else { return expire(pending, "has no running replica on this node yet") }
-        responder.redirect(pending.request, to: others, on: pending.handle)
+        pass(pending.request, to: replica, on: pending.handle)
         return true
     }
 
-    private func immediateProblem(of pending: Pending) -> Problem? {
-        if environment.isStopping { return Problem(.shuttingDown) }
-        if let reason = root.core.outOfService {
-            return Problem(.outOfService, reason.message(node: configuration.name))
+    /// Returns why this node's replica of a namespace does not work; nil if it does, or there is none.
+    private func failure(of namespace: Namespace) -> String? {
+        host.directory(of: namespace).flatMap { host.failures[$0] }
+            ?? host.replica(of: namespace.group)?.core.outOfService?.reason
+    }
+
+    private func serveElsewhere(_ pending: NamespaceRequest, _ namespace: Namespace) -> Bool {
+        if namespace.voters.allSatisfy({ $0.node == memberList.localID }) {
+            if let failure = failure(of: namespace) {
+                let detail = "the only replica of '\(pending.name)' does not work: \(failure)"
+                return reject(pending, Problem(.namespaceUnavailable, detail))
+            }
+            if namespace.replicas.count == 1 { return expire(pending, "has no running replica yet") }
         }
+        if pending.scope == .replica || root.services.responder.nativeAPI.prefersRedirect(pending.request) {
+            let nodes = relay.client.candidates(of: namespace).filter { $0 != memberList.localID }
+            let urls = nodes.compactMap { memberList.member($0)?.baseURL(of: namespace.name) }
+            // A probe concerns this node's replica, if it is to have one.
+            guard !urls.isEmpty, pending.scope != .replica || host.directory(of: namespace) == nil else {
+                return expire(pending, "has no running replica on this node")
+            }
+            responder.redirect(pending.request, to: urls, on: pending.handle)
+        } else {
+            responder.admitForRelay(pending.request, on: pending.handle) { [relay] in
+                relay.forward(pending.request, to: namespace, on: pending.handle)
+            }
+        }
+        return true
+    }
+
+    // MARK: Shards
+
+    private func firstShard(of pending: NamespaceRequest) -> Namespace? {
+        pending.hasShard ? nil : host.catalogue[pending.name + ".0"]
+    }
+
+    private func chooseShard(for pending: NamespaceRequest, _ sharding: Sharding) -> Bool {
+        let router = ShardRouter(pending.name, sharding, api: root.services.responder.nativeAPI)
+        let isShard = host.catalogue[pending.name] != nil
+        // A probe is public, and has nothing to parse.
+        if pending.scope == .replica, isShard {
+            pending.hasShard = true
+            return serve(pending)
+        }
+        let quick = router.quickRoute(pending.request)
+        if case .shard(let index, _)? = quick {
+            select(index, of: sharding, for: pending)
+            return serve(pending)
+        }
+        let base = Namespace.split(pending.name).namespace
+        let shards = (0..<sharding.count).compactMap { host.catalogue[sharding.name(ofShard: $0, in: base)] }
+        if let unready = shards.first(where: { !$0.isReady }), !isShard {
+            return waitForCreation(of: unready, pending)
+        }
+        // Parse the body, and multiply the request, only for a known user.
+        responder.authenticate(pending.request, on: pending.handle) { [self] user in
+            switch quick ?? router.route(pending.request) {
+            case .shard(let index, let request):
+                pending.request = request
+                select(index, of: sharding, for: pending)
+                serveOrPark(pending)
+            case .merged(let merger):
+                guard responder.isWithinLimits(pending.request, of: user, on: pending.handle) else { return }
+                relay.merge(merger, for: pending.request, shards: shards, on: pending.handle)
+            case .response(var response):
+                root.services.responder.api.complete(&response, context: root.core.responseContext())
+                responder.send(response, to: pending.request, on: pending.handle)
+            case .rejected(let problem): responder.send(problem, to: pending.request, on: pending.handle)
+            }
+        }
+        return true
+    }
+
+    private func select(_ shard: Int, of sharding: Sharding, for pending: NamespaceRequest) {
+        pending.name = sharding.name(ofShard: shard, in: Namespace.split(pending.name).namespace)
+        pending.hasShard = true
+    }
+
+    // MARK: Errors
+
+    private var nodeProblem: Problem? {
+        if environment.isStopping { return Problem(.shuttingDown) }
+        return root.core.outOfService.map { Problem(.outOfService, $0.message(node: configuration.name)) }
+    }
+
+    private func scopeProblem(of pending: NamespaceRequest) -> Problem? {
         guard pending.scope == .unsupported else { return nil }
         return Problem(
             .noSuchRoute,
             "this route belongs to the whole cluster, not to a namespace: omit /ns/NAME, --ns and PARLEY_NS")
     }
 
-    private func serveUnknown(_ pending: Pending) -> Bool {
+    private func serveUnknown(_ pending: NamespaceRequest) -> Bool {
         switch pending.lookup {
         case .notStarted:
             pending.lookup = .running
@@ -178,44 +274,34 @@ final class NamespaceRouter: EnvironmentAccess {
             }
             return false
         case .running: return false
-        case .finished(nil): reject(pending, HTTPAPI.problem(NamespaceRejection.notFound(pending.name)))
+        case .finished(nil):
+            return reject(pending, HTTPAPI.problem(NamespaceRejection.notFound(pending.name)))
         case .finished(let failure?):
-            reject(
+            return reject(
                 pending,
                 Problem(failure, "this node knows no such namespace, and can't confirm that with a leader"))
         }
-        return true
+    }
+
+    private func waitForCreation(of namespace: Namespace, _ pending: NamespaceRequest) -> Bool {
+        let nodes = namespace.replicas.map(\.nodeName).joined(separator: ", ")
+        return expire(pending, "is still being created, which needs all of \(nodes)")
     }
 
     /// Rejects a request whose timeout has passed, and returns whether it did.
-    private func expire(_ pending: Pending, _ reason: @autoclosure () -> String) -> Bool {
+    private func expire(_ pending: NamespaceRequest, _ reason: @autoclosure () -> String) -> Bool {
         // Leave the client time to receive the error before its own timeout.
-        let deadline =
-            pending.deadline
-            ?? now + (root.services.responder.nativeAPI.timeout(of: pending.request) - Self.retryInterval * 2)
+        let timeout =
+            root.services.responder.nativeAPI.timeout(of: pending.request) - ParkedRequests.retryInterval * 2
+        let deadline = pending.deadline ?? now + timeout
         pending.deadline = deadline
-        guard deadline <= now else { return false }
-        reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
-        return true
+        return deadline <= now
+            && reject(pending, Problem(.namespaceUnavailable, "the namespace '\(pending.name)' \(reason())"))
     }
 
-    private func reject(_ pending: Pending, _ problem: Problem) {
+    /// Returns true, because the request is finished.
+    @discardableResult private func reject(_ pending: NamespaceRequest, _ problem: Problem) -> Bool {
         responder.reject(pending.request, problem, on: pending.handle)
-    }
-
-    /// Returns the base URLs of the other replicas, the best first. Connections start at different
-    /// ones.
-    private func replicaURLs(of namespace: Namespace, for handle: RequestHandle) -> [String] {
-        let doubtful = root.services.quorum.doubtfulMembers
-        // A leaving replica may have left already, and its successor may not be confirmed as a voter yet.
-        let others = namespace.replicas.filter { $0.node != memberList.localID }
-        func rank(_ index: Int) -> (Int, Int, Int) {
-            let replica = others[index]
-            let state = !replica.isVoter ? 2 : replica.isLeaving ? 1 : 0
-            return (doubtful.contains(replica.node) ? 1 : 0, state, (index + Int(handle.slot)) % others.count)
-        }
-        return others.indices.sorted { rank($0) < rank($1) }.compactMap {
-            memberList.member(others[$0].node)?.baseURL(of: namespace.name)
-        }
+        return true
     }
 }

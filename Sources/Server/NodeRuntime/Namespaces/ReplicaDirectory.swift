@@ -34,13 +34,8 @@ struct ReplicaDirectory: Hashable {
         do { return try DataDirectory.owner(of: path, on: PosixDisk()) != nil } catch { return true }
     }
 
-    /// Returns whether the catalogue proves that the replica is no longer needed. Being unknown is no proof,
-    /// because this node's copy of the catalogue may be behind.
     func isObsolete(in namespaces: some Sequence<Namespace>, lastGroup: GroupID) -> Bool {
-        guard let namespace = namespaces.first(where: { $0.group == group }) else {
-            return group <= lastGroup
-        }
-        return replica <= namespace.lastReplicaID && !namespace.replicas.contains { $0.id == replica }
+        Namespace.isObsolete(replica, of: group, in: namespaces, lastGroup: lastGroup)
     }
 
     /// Deletes the directory in the background, unless it has data of another cluster than `cluster`.
@@ -75,8 +70,8 @@ extension NodeConfiguration {
         configuration.scheduledBackups = scheduledBackups?.inSubdirectory("ns-\(namespace)")
         // The cluster has agreed on this level, whatever `--max-level` says.
         configuration.maxFormatLevel = max(maxFormatLevel, .namespaces)
-        // A node may host dozens of replicas, and each preallocates two segments.
-        configuration.logLimits = WAL.Limits(segmentBytes: 8 << 20)
+        // A node may host hundreds of replicas, and each preallocates two segments.
+        configuration.logLimits = WAL.Limits(segmentBytes: 2 << 20, spareSliceBytes: 1 << 20)
         return configuration
     }
 }

@@ -99,6 +99,13 @@ final class ReplicaLocator: PeerLocator, PeerChannel, EnvironmentAccess {
     }
 }
 
+extension MemberList {
+    /// Returns the base URLs of a namespace's voting replicas.
+    func baseURLs(of namespace: Namespace) -> [String] {
+        namespace.voters.compactMap { member($0.node)?.baseURL(of: namespace.name) }
+    }
+}
+
 extension MemberList.Member {
     /// Returns the base URL at which clients reach a namespace on this member.
     func baseURL(of namespace: String) -> String { "\(clientURL)/ns/\(namespace)" }

@@ -12,7 +12,9 @@ final class RootReplica: EnvironmentAccess {
     /// The resolved addresses of the `host:port` in a member's URL.
     struct Addresses: Equatable {
         let authority: String
-        let all: [SocketAddress]
+        private(set) var all: [SocketAddress]
+
+        mutating func rotate() { if all.count > 1 { all.append(all.removeFirst()) } }
 
         static func == (a: Addresses, b: Addresses) -> Bool {
             a.authority == b.authority && a.all.map(\.description) == b.all.map(\.description)
@@ -27,6 +29,7 @@ final class RootReplica: EnvironmentAccess {
     let process: ProcessResources
     let authenticator: Authenticator
     let locator: any PeerLocator
+    let usedMemory: () -> Int
     let memory = SharedMemoryGauge()
     var addresses: [NodeID: Addresses] = [:]
     /// Whether the root replica has input that only its next turn will process.
@@ -36,6 +39,7 @@ final class RootReplica: EnvironmentAccess {
         (environment, services) = (components.services.environment, components.services)
         (authenticator, locator) = (components.authenticator, components.cluster.locator)
         self.process = process
+        usedMemory = { [resources = components.operations.resources] in resources.usedMemory }
     }
 
     var core: ReplicaCore { services.core }
@@ -77,12 +81,14 @@ final class SharedMemoryGauge {
         return sample.bytes
     }
 
-    func trim() {
+    /// Returns false if it is too early for another trim.
+    @discardableResult func trim() -> Bool {
         let start = Clock.now()
-        guard start >= nextTrim else { return }
+        guard start >= nextTrim else { return false }
         Memory.trim()
         let end = Clock.now()
         // Trimming a large heap is slow, so it may take only a tenth of the event loop's time.
         (nextTrim, sample.validUntil) = (end + (end - start) * 10, .zero)
+        return true
     }
 }

@@ -234,7 +234,10 @@ private struct NodeView {
 
     /// When the node was last known to be up to date with the leader.
     private var current: Instant? { node.replica.raft.isReady ? now : node.replica.currentAsOf }
-    private var isFresh: Bool { current.map { now - $0 <= configuration.electionTimeout * 4 } ?? false }
+    private var isFresh: Bool {
+        node.replica.raft.isQuiescent
+            || current.map { now - $0 <= configuration.electionTimeout * 4 } ?? false
+    }
 
     private func checks() -> [NodeStatus.Check] {
         let behind = node.replica.raft.commit.rawValue - node.replica.keyspace.appliedIndex.rawValue

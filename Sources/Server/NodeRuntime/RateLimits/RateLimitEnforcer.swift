@@ -38,10 +38,31 @@ final class RateLimitEnforcer: EnvironmentAccess {
     func admit(
         _ request: Request, on route: RouteIndex?, by principal: Principal? = nil, _ handle: RequestHandle
     ) -> Bool {
-        guard !core.node.replica.keyspace.access.limits.isEmpty,
-            let connection = accounting.connection(of: handle)
-        else { return true }
-        let consumer = principal.map { .user($0.user) } ?? consumer(on: handle)
+        guard isLimited(handle) else { return true }
+        return admit(request, on: route, as: principal.map { .user($0.user) } ?? consumer(on: handle), handle)
+    }
+
+    /// Like ``admit(_:on:by:_:)``, for a request that this node relays or merges. It counts only here, and
+    /// once.
+    func admitRelayed(_ request: Request, by user: String?, _ handle: RequestHandle) -> Bool {
+        guard isLimited(handle) else { return true }
+        let (api, route) = (responder.nativeAPI, responder.nativeAPI.route(of: request))
+        let consumer: RateLimitKey =
+            user.map { .user($0) } ?? .address(transport.connectionInfo(of: handle).address)
+        guard admit(request, on: route, as: consumer, handle) else { return false }
+        guard api.isWatch(request) || api.longestWait(of: request) > .zero else { return true }
+        return mayBegin(
+            api.isWatch(request) ? .watch : .waiter, as: consumer, on: handle, api.traits(of: request))
+    }
+
+    private func isLimited(_ handle: RequestHandle) -> Bool {
+        !core.node.replica.keyspace.access.limits.isEmpty && transport.origin(of: handle) == nil
+    }
+
+    private func admit(
+        _ request: Request, on route: RouteIndex?, as consumer: RateLimitKey, _ handle: RequestHandle
+    ) -> Bool {
+        guard let connection = accounting.connection(of: handle) else { return true }
         guard let limits = limits(of: consumer) else {
             accounting.assign(connection, to: 0)
             return true
@@ -61,11 +82,17 @@ final class RateLimitEnforcer: EnvironmentAccess {
     func mayBegin(_ task: RateLimiter.LongRequestKind, on handle: RequestHandle, _ traits: RequestTraits)
         -> Bool
     {
-        guard !core.node.replica.keyspace.access.limits.isEmpty,
-            let connection = accounting.connection(of: handle)
-        else { return true }
-        let (consumer, number) = (consumer(on: handle), accounting.account(of: connection))
-        guard let limits = limits(of: consumer) else { return true }
+        !isLimited(handle) || mayBegin(task, as: consumer(on: handle), on: handle, traits)
+    }
+
+    private func mayBegin(
+        _ task: RateLimiter.LongRequestKind, as consumer: RateLimitKey, on handle: RequestHandle,
+        _ traits: RequestTraits
+    ) -> Bool {
+        guard let connection = accounting.connection(of: handle), let limits = limits(of: consumer) else {
+            return true
+        }
+        let number = accounting.account(of: connection)
         let exceeded = usage.meters.begin(task, on: connection, number, limits) { accounting.isBusy($0) }
         if let exceeded { reject(handle, exceeded, consumer, traits) }
         return exceeded == nil

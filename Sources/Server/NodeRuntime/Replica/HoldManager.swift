@@ -65,10 +65,12 @@ final class HoldManager: LoopComponent {
         _ response: HTTP.Response, _ member: HeldMember?
     ) {
         guard let options = plan.hold else { return }
-        let isHeld = submitter.isHeld(by: request)
+        let origin = transport.origin(of: handle)
+        let resumed = origin?.hold
+        let lockRequest = resumed?.lockRequest ?? (submitter.isHeld(by: request) ? request : nil)
         let end: CoordinationCommand? =
-            !options.revokesOnDisconnect
-            ? nil : isHeld ? .abandon(request) : .act(AnyAction(RevokeLease(id: lease.id)))
+            !(resumed?.releasesOnDisconnect ?? options.revokesOnDisconnect)
+            ? nil : lockRequest.map { .abandon($0) } ?? .act(AnyAction(RevokeLease(id: lease.id)))
         if let end, let denial = permissions.denial(ofEnd: end, on: handle) {
             return responder.send(
                 handle,
@@ -78,17 +80,20 @@ final class HoldManager: LoopComponent {
         responder.recordResponse(on: handle, response)
         var head = responder.nativeAPI.renderHold(response)
         responder.addHeaders(to: &head, for: handle)
+        let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
+        // Renew immediately, to learn exactly how long the lease is valid.
+        let hold = LeaseHold(
+            lease: lease.id, lockRequest: lockRequest, timeToLive: timeToLive, onDisconnect: end,
+            renewAt: now,
+            validUntil: now + timeToLive, member: resumed?.member ?? member)
+        if origin != nil { head.addField(HoldDescriptor.header, HoldDescriptor(hold, at: now).encoded) }
         guard transport.beginStream(handle, head) else {
-            if let end { submitter.submitInternal(end) }
+            // The client of a continued hold may still be running.
+            if let end, resumed == nil || origin?.hasClientClosed == true { submitter.submitInternal(end) }
             return
         }
         transport.watch(handle)
-        let timeToLive = Instant.TimeAmount.milliseconds(Int(lease.settings.timeToLive))
-        // Renew immediately, to learn exactly how long the lease is valid.
-        table[handle] = LeaseHold(
-            lease: lease.id, lockRequest: isHeld ? request : nil, timeToLive: timeToLive, onDisconnect: end,
-            renewAt: now,
-            validUntil: now + timeToLive, member: member)
+        table[handle] = hold
         deadline = now
         sendAssignment(to: handle)
     }
@@ -124,7 +129,7 @@ final class HoldManager: LoopComponent {
 
     /// Returns the time between renewals: a third of the time to live, so that two renewals may fail, and at
     /// most ten seconds, so that renewals also serve as a heartbeat.
-    private static func renewalInterval(_ timeToLive: Instant.TimeAmount) -> Instant.TimeAmount {
+    static func renewalInterval(_ timeToLive: Instant.TimeAmount) -> Instant.TimeAmount {
         min(.milliseconds(Int(timeToLive.milliseconds / 3)), .seconds(10))
     }
 
@@ -179,6 +184,8 @@ final class HoldManager: LoopComponent {
     /// have lost, the lease.
     func end(_ handle: RequestHandle, _ code: ProblemCode, _ detail: String) {
         table[handle] = nil
+        // If only this replica has failed, the relaying node continues the hold at another one.
+        if code.status >= 500, transport.origin(of: handle) != nil { return transport.close(handle) }
         let line = responder.nativeAPI.errorLine(code, detail: detail, context: core.responseContext())
         transport.watch(handle, false)
         transport.endStream(handle, line)
@@ -188,7 +195,19 @@ final class HoldManager: LoopComponent {
     private func remove(_ handle: RequestHandle) {
         guard let hold = table[handle] else { return }
         table[handle] = nil
-        release(hold, of: handle)
+        if transport.origin(of: handle)?.hasClientClosed ?? true { release(hold, of: handle) }
+    }
+
+    /// Stops renewing leases without releasing them, so that another replica can continue. A relaying node
+    /// does that when its connection closes. Returns the holds of the clients that are connected directly.
+    func detachAll() -> [(handle: RequestHandle, hold: HoldDescriptor)] {
+        table.handles.compactMap { handle in
+            guard let hold = table[handle] else { return nil }
+            table[handle] = nil
+            if transport.origin(of: handle) == nil { return (handle, HoldDescriptor(hold, at: now)) }
+            transport.close(handle)
+            return nil
+        }
     }
 
     /// Releases a lease that the node kept alive for a client. If other users have attached resources to the
@@ -204,6 +223,7 @@ final class HoldManager: LoopComponent {
     func endAll() {
         for handle in table.handles {
             remove(handle)
+            if transport.origin(of: handle) != nil { transport.close(handle) }
             transport.endStream(handle, responder.nativeAPI.shutdownLine())
         }
     }

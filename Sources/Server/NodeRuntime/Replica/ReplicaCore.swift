@@ -46,6 +46,12 @@ final class ReplicaCore: EnvironmentAccess {
     /// Passed `inout`, because reading the property would copy the node.
     private static func deadline(of node: inout Node) -> Instant { node.deadline }
 
+    var isUnconfirmed: Bool { Self.isUnconfirmed(&node, at: now) }
+
+    private static func isUnconfirmed(_ node: inout Node, at now: Instant) -> Bool {
+        node.replica.raft.isUnconfirmed(at: now)
+    }
+
     func nextRequestID() -> RequestID { requestIDs.next(at: wall) }
 
     /// Returns the node state that every response includes.

@@ -152,9 +152,16 @@ final class ConnectionAdmission: Sendable {
         return allowsInsecure && hasSecret
     }
 
+    /// Whether a peer may relay requests. Releases without peer credentials have no namespaces, so no
+    /// exception is made for them.
+    func admitsRelay(_ request: Request, from connectionInfo: ConnectionInfo) -> Bool {
+        isProvenPeer(request, from: connectionInfo) || allowsInsecure && !keyring.isEnforced
+    }
+
     /// Whether this is a health probe. Orchestrators send those without certificates.
     private func isProbe(_ request: Request) -> Bool {
-        ["/livez", "/readyz", "/startupz"].contains { request.path.starts(with: $0.utf8) }
+        let path = NamespacePath(request.path)?.rest ?? request.path[...]
+        return ["/livez", "/readyz", "/startupz"].contains { path.starts(with: $0.utf8) }
     }
 
     /// Security warnings for a node that is reachable from other machines.

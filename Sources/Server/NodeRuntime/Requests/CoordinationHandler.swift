@@ -99,8 +99,11 @@ final class CoordinationHandler: EnvironmentAccess {
         guard plan.idempotencyKey == nil else { return }
         if submitter.isHeld(by: id) { return submitter.abandon(id) }
         // Do not revoke a lease that the request only renewed. It may be another user's, and the disconnected
-        // caller's permissions are no longer known.
-        if case .coordinated(.lease(.renewed)) = outcome, core.node.replica.keyspace.access.isEnabled {
+        // caller's permissions are no longer known. In a namespace, a relay may have repeated it at another
+        // replica.
+        if case .coordinated(.lease(.renewed)) = outcome,
+            core.node.replica.keyspace.access.isEnabled || !environment.isRoot
+        {
             return
         }
         guard plan.hold?.revokesOnDisconnect == true, let lease = holds.heldLease(outcome) else { return }

@@ -49,7 +49,7 @@ final class DiskSpaceMonitor: EnvironmentAccess {
         if disk.free < needed + segment {
             // Count the node's preallocated files as free space. They are looked up only when space is low.
             disk.free += (reserve.isAllocated ? DiskReserve.bytes : 0) + (hasSpareSegment ? segment : 0)
-        } else {
+        } else if environment.isRoot {
             reserve.allocate()
         }
         // Hysteresis: once writes are rejected, extra space must be free before they resume.

@@ -97,7 +97,8 @@ final class ResourceLimitEnforcer: LoopComponent {
 
     /// Whether a check can wait, because there is no shortage, new write or unsent response.
     private var isIdle: Bool {
-        now < usage.nextIdleCheck && usage.checkedIndex == core.node.replica.keyspace.appliedIndex
+        (now < usage.nextIdleCheck || core.node.replica.raft.isQuiescent)
+            && usage.checkedIndex == core.node.replica.keyspace.appliedIndex
             && !usage.hasPressure && hasSettledWrites && buffers.byteCount == 0
     }
 

@@ -156,6 +156,8 @@ enum TraceText {
         case .forwardRejected(let rejection): "forwardRefused:\(rejection.requests.count) \(rejection.reason)"
         case .transfer(let target): "transfer:\(target.map { "n\($0)" } ?? "anyone")"
         case .inbox: "note"
+        case .quiesce: "quiesce"
+        case .wake: "wake"
         case .digest(let message): "digest \(message.summary)"
         }
     }

@@ -113,7 +113,9 @@ extension Keyspace {
         var id = settings.id
         while id == nil {
             // Skip generated ids that are taken: a client may have chosen an id in the same format.
-            let generated = "l-" + String(coordination.nextNumber(), radix: 36)
+            var generated = "l-" + String(coordination.nextNumber(), radix: 36)
+            // A request is routed by its key, so an ID must not also name a lease of another shard.
+            if let shard: UInt64 = coordination.value(RowKey(.shardIndex)) { generated += ".\(shard)" }
             if !coordination.contains(RowKey(.lease, generated)) { id = generated }
         }
         let name = id ?? ""

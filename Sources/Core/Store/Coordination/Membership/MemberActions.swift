@@ -83,6 +83,9 @@ package struct ChangeMembers: AuthorizedAction {
         if let rejection = state.namespaceRejection(ofMembers: list, unreachable: unreachable) {
             throw .namespace(rejection)
         }
+        for member in state.memberList.active where list.hasRemoved(member.id) {
+            state.setPlacement(NodePlacement(), of: member.id)
+        }
         state.set(&list)
         state.repairNamespaces(unreachable: unreachable)
         return list
@@ -142,6 +145,7 @@ extension Keyspace {
 
     /// Clears the member list, because the state is being restored into a new cluster.
     mutating func clearMembers() {
+        for member in memberList.active { setPlacement(NodePlacement(), of: member.id) }
         coordination.remove(RowKey(.members))
         memberList = ClusterMembers()
     }

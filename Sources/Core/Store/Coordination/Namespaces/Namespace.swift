@@ -25,7 +25,7 @@ package struct ReplicaAssignment: FieldCodable, Equatable {
     }
 }
 
-/// A store with its own Raft group, on some of the cluster's nodes.
+/// A store with its own Raft group, on some of the cluster's nodes: a namespace, or one of its shards.
 package struct Namespace: FieldCodable, Equatable {
     package static let defaultName = "default"
     package static let nameRule =
@@ -52,6 +52,11 @@ package struct Namespace: FieldCodable, Equatable {
     /// Whether revisions and fencing tokens must start above those of an earlier namespace of this name.
     package var continuesCounters = false
     package var createdAt = WallTime(milliseconds: 0)
+    package var sharding = Sharding()
+    /// Whether the operator has chosen the nodes. The replicas then move only for a repair or a drain.
+    package var isPinned = false
+    /// The reason for the latest change of the desired replicas.
+    package var moveReason = MoveReason.request
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
@@ -66,6 +71,9 @@ package struct Namespace: FieldCodable, Equatable {
         try f.hidden(&isReady)
         try f.hidden(&continuesCounters)
         try f.hidden(&createdAt)
+        try f.hidden(&sharding)
+        try f.hidden(&isPinned)
+        try f.hidden(&moveReason)
     }
 
     /// Returns whether a name is valid. Names appear in URLs, grants and file names.
@@ -80,6 +88,8 @@ package struct Namespace: FieldCodable, Equatable {
     package var voters: [ReplicaAssignment] { replicas.filter(\.isVoter) }
     package var founders: [NodeID] { (0..<founderCount).map { NodeID(UInt64($0 + 1)) } }
     package var isMoving: Bool { isReady && replicas.contains { $0.isLeaving || !$0.isVoter } }
+    /// Whether the group's Raft configuration matches the desired replicas.
+    package var isSettled: Bool { isReady && settledVersion == version }
 
     package func replica(on node: NodeID) -> ReplicaAssignment? { replicas.first { $0.node == node } }
 
@@ -88,8 +98,21 @@ package struct Namespace: FieldCodable, Equatable {
         ClusterID(fnv1a("\(cluster)/\(group)".utf8))
     }
 
+    /// Returns whether a catalogue proves that a replica is no longer needed. Being unknown is no proof,
+    /// because a node's copy of the catalogue may be behind.
+    package static func isObsolete(
+        _ replica: NodeID, of group: GroupID, in namespaces: some Sequence<Namespace>, lastGroup: GroupID
+    ) -> Bool {
+        guard let namespace = namespaces.first(where: { $0.group == group }) else {
+            return group <= lastGroup
+        }
+        guard !namespace.replicas.contains(where: { $0.id == replica }) else { return false }
+        if isPlanted(.deletesUnknownReplica) { return true }
+        return replica <= namespace.lastReplicaID
+    }
+
     /// Makes `nodes` the desired hosts. A replica that is leaving one of them stays.
-    mutating func assign(to nodes: [ClusterMember]) {
+    mutating func assign(to nodes: [ClusterMember], because reason: MoveReason) {
         let before = replicas
         for index in replicas.indices {
             replicas[index].isLeaving = !nodes.contains { $0.id == replicas[index].node }
@@ -99,13 +122,13 @@ package struct Namespace: FieldCodable, Equatable {
             replicas.append(
                 ReplicaAssignment { ($0.id, $0.node, $0.nodeName) = (lastReplicaID, node.id, node.name) })
         }
-        if replicas != before { version += 1 }
+        if replicas != before { (version, moveReason) = (version + 1, reason) }
     }
 
     /// Discards the replicas, and makes `nodes` the hosts of the group's initial configuration.
     mutating func reset(to nodes: [ClusterMember]) {
         (replicas, lastReplicaID, version, settledVersion) = ([], .zero, 0, 0)
-        assign(to: nodes)
+        assign(to: nodes, because: .request)
         founderCount = nodes.count
     }
 }
@@ -113,11 +136,12 @@ package struct Namespace: FieldCodable, Equatable {
 /// The result of an action on the catalogue.
 package struct NamespaceChange: ActionResult, FieldCodable {
     package static let code = ActionCode(121)
-    package var namespace = Namespace(), isNew = false
+    /// The affected catalogue entries, in shard order.
+    package var shards: [Namespace] = [], isNew = false
     package init() {}
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
-        try f.hidden(&namespace)
+        try f.hidden(&shards)
         try f.hidden(&isNew)
     }
 }
@@ -130,7 +154,7 @@ extension RowKey {
 extension Keyspace {
     package func namespace(_ name: String) -> Namespace? { coordination.value(RowKey(.namespace, name)) }
 
-    /// Returns the namespaces in name order.
+    /// Returns the catalogue entries in name order. A sharded namespace has one for each shard.
     package func namespaces(after cursor: String? = nil, limit: Int = .max) -> [Namespace] {
         coordination.resources(.namespace, after: cursor, limit: limit)
     }
@@ -150,11 +174,13 @@ extension Keyspace {
         coordination.notifications.append(.changed(key))
     }
 
-    /// Removes a namespace from the catalogue, and remembers that its name was used.
+    /// Removes a namespace and all of its shards from the catalogue, and remembers that its name was used.
     package mutating func removeNamespace(_ name: String) {
-        let key = RowKey(.namespace, name)
-        coordination.remove(key)
+        for shard in shards(of: name) {
+            let key = RowKey(.namespace, shard.name)
+            coordination.remove(key)
+            coordination.notifications.append(.changed(key))
+        }
         coordination.set(RowKey(.deletedNamespace, name))
-        coordination.notifications.append(.changed(key))
     }
 }

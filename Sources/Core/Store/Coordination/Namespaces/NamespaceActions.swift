@@ -5,6 +5,7 @@ package import Primitives
 enum NamespaceActions {
     static let all: [any Action.Type] = [
         PutNamespace.self, DeleteNamespace.self, SettleNamespace.self, SetReplicas.self, MirrorAccess.self,
+        ChangePlacement.self, DrainNode.self, ReportNode.self, MoveReplica.self,
     ]
 }
 
@@ -23,6 +24,8 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
     package var isUpdate = false
     /// The number of replicas, or the names of their nodes. Nil keeps the current value or uses the default.
     package var replicaCount: Int?, nodes: [String]?
+    /// Nil for a namespace without shards, or to accept an existing one however it is sharded.
+    package var sharding: Sharding?
     /// The nodes that the proposing node could not reach.
     package var unreachable: [NodeID] = []
     package init() {}
@@ -32,8 +35,10 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
         try f.hidden(&isUpdate)
         try f.hidden(&replicaCount)
         try f.hidden(&nodes)
+        try f.hidden(&sharding)
         try f.hidden(&unreachable)
-        try f.check(Namespace.isValidName(name), "name", Namespace.nameRule)
+        let base = isUpdate ? Namespace.split(name).namespace : name
+        try f.check(Namespace.isValidName(base), "name", Namespace.nameRule)
         try f.check(requestedCount.map(Namespace.replicaCounts.contains) ?? true, "replicas", "is invalid")
     }
 
@@ -43,59 +48,81 @@ package struct PutNamespace: NamespaceAction, AuthorizedAction {
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
         guard state.memberList.version > 0 else { throw .coordination(.member(.unsupportedByCluster)) }
-        guard var namespace = state.namespace(name) else {
+        var shards = state.shards(of: name)
+        guard !shards.isEmpty else {
             guard !isUpdate else { throw .namespace(.notFound(name)) }
             return try create(in: &state)
         }
-        if isUpdate {
-            guard namespace.isReady else { throw .namespace(.notReady(name)) }
-            namespace.replicaCount = requestedCount ?? namespace.replicaCount
-            namespace.assign(to: try hosts(of: namespace, in: state))
-            state.set(namespace)
-        } else {
-            let hosts = Set(namespace.desiredReplicas.map(\.nodeName))
-            guard requestedCount ?? namespace.replicaCount == namespace.replicaCount,
-                nodes.map({ Set($0) == hosts }) ?? true
-            else { throw .namespace(.exists(name)) }
+        guard isUpdate else {
+            guard shards.allSatisfy(matches) else { throw .namespace(.exists(name)) }
+            return NamespaceChange { $0.shards = shards }
         }
-        return NamespaceChange { $0.namespace = namespace }
+        guard shards.allSatisfy(\.isReady) else { throw .namespace(.notReady(name)) }
+        var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
+        for index in shards.indices {
+            shards[index].replicaCount = requestedCount ?? shards[index].replicaCount
+            shards[index].isPinned = nodes != nil
+            shards[index].assign(to: try hosts(of: shards[index], in: state, &placer), because: .request)
+        }
+        for shard in shards { state.set(shard) }
+        return NamespaceChange { $0.shards = shards }
+    }
+
+    private func matches(_ existing: Namespace) -> Bool {
+        requestedCount ?? existing.replicaCount == existing.replicaCount
+            && sharding ?? existing.sharding == existing.sharding
+            && nodes.map { Set($0) == Set(existing.desiredReplicas.map(\.nodeName)) } ?? true
     }
 
     private func create(in state: inout Keyspace) throws(Rejection) -> NamespaceChange {
-        guard state.coordination.count(RowKey(.namespace)) < Limits.namespaces else {
+        var template = Namespace()
+        (template.sharding, template.isPinned) = (sharding ?? Sharding(), nodes != nil)
+        guard state.coordination.count(RowKey(.namespace)) + template.sharding.count <= Limits.groups else {
             throw .namespace(.tooMany)
         }
         guard state.hasCapacity else { throw .coordination(.full) }
-        var namespace = Namespace()
-        (namespace.name, namespace.createdAt) = (name, state.lastTime)
-        namespace.replicaCount = requestedCount ?? (state.memberList.active.count >= 3 ? 3 : 1)
-        namespace.reset(to: try hosts(of: namespace, in: state))
-        namespace.group = state.nextGroupID()
+        var placer = ReplicaPlacer(state, namespaces: state.namespaces(), unreachable: unreachable)
+        template.replicaCount = requestedCount ?? (state.memberList.active.count >= 3 ? 3 : 1)
+        template.createdAt = state.lastTime
+        var shards: [Namespace] = []
+        for index in 0..<template.sharding.count {
+            var shard = template
+            shard.name = template.sharding.name(ofShard: index, in: name)
+            shard.reset(to: try hosts(of: shard, in: state, &placer))
+            shards.append(shard)
+        }
         // After a restore, the name may have been used between the backup and the failure.
-        namespace.continuesCounters =
+        let isReused =
             state.coordination.remove(RowKey(.deletedNamespace, name)) || state.history.origin != nil
-        state.set(namespace)
-        return NamespaceChange { ($0.namespace, $0.isNew) = (namespace, true) }
+        for index in shards.indices {
+            (shards[index].group, shards[index].continuesCounters) = (state.nextGroupID(), isReused)
+            state.set(shards[index])
+        }
+        return NamespaceChange { ($0.shards, $0.isNew) = (shards, true) }
     }
 
-    private func hosts(of namespace: Namespace, in state: Keyspace) throws(Rejection) -> [ClusterMember] {
-        var placer = ReplicaPlacer(
-            members: state.memberList.active, namespaces: state.namespaces(), unreachable: unreachable)
+    private func hosts(of namespace: Namespace, in state: Keyspace, _ placer: inout ReplicaPlacer)
+        throws(Rejection) -> [ClusterMember]
+    {
         guard let nodes else {
-            let chosen = placer.nodes(for: namespace, count: namespace.replicaCount)
+            let chosen = placer.nodes(for: namespace)
             guard chosen.count == namespace.replicaCount else {
-                throw .namespace(.tooFewNodes(available: chosen.count, full: placer.fullNodeCount))
+                let full = placer.candidates.count { $0.isFull }
+                throw .namespace(.tooFewNodes(available: chosen.count, full: full))
             }
             return chosen
         }
         var named: [ClusterMember] = []
         for name in nodes {
-            guard let member = state.memberList.member(named: name) else {
+            guard let node = state.memberList.member(named: name).flatMap({ placer[$0.id] }) else {
                 throw .namespace(.unknownNode(name))
             }
-            let isHost = namespace.replica(on: member.id)?.isLeaving == false
-            guard isHost || !placer.isFull(member) else { throw .namespace(.nodeFull(name)) }
-            named.append(member)
+            guard !node.isDraining else { throw .namespace(.nodeDraining(name)) }
+            if namespace.replica(on: node.id)?.isLeaving != false {
+                guard !node.isFull else { throw .namespace(.nodeFull(name)) }
+                placer.adjustLoad(of: node.id, by: 1, for: namespace.group)
+            }
+            named.append(node.member)
         }
         return named.sorted { $0.id < $1.id }
     }
@@ -111,9 +138,9 @@ package struct DeleteNamespace: NamespaceAction, AuthorizedAction {
     package var permission: RequiredPermission { RequiredPermission(.admin, .cluster) }
 
     package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> NamespaceChange {
-        guard let namespace = state.namespace(name) else { throw .namespace(.notFound(name)) }
+        guard state.shards(of: name).first?.baseName == name else { throw .namespace(.notFound(name)) }
         state.removeNamespace(name)
-        return NamespaceChange { $0.namespace = namespace }
+        return NamespaceChange()
     }
 }
 
@@ -148,7 +175,7 @@ package struct SettleNamespace: NamespaceAction {
             // Nodes may have joined while the namespace could not grow.
             if isNew, namespace.replicas.count < namespace.replicaCount { state.repairNamespaces() }
         }
-        return NamespaceChange { $0.namespace = namespace }
+        return NamespaceChange()
     }
 }
 
@@ -159,6 +186,7 @@ package struct SetReplicas: NamespaceAction {
     private var list = ClusterMembers()
     /// If set, the first such action advances the counters to values that are derived from this time.
     private var countersFrom: WallTime?
+    private var shard: UInt64?
     package init() {}
 
     /// `url` returns the peer URL of a node.
@@ -171,11 +199,13 @@ package struct SetReplicas: NamespaceAction {
             return member
         }
         countersFrom = namespace.continuesCounters ? max(time, namespace.createdAt) : nil
+        shard = Namespace.split(namespace.name).shard.map { UInt64($0) }
     }
 
     package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
         try f.hidden(&list)
         try f.hidden(&countersFrom)
+        try f.hidden(&shard)
     }
 
     package func requiredPermissions(in _: Keyspace, by _: Authorizer) -> [RequiredPermission]? {
@@ -187,6 +217,7 @@ package struct SetReplicas: NamespaceAction {
         if let countersFrom, state.memberList.version == 0 {
             state.advanceCounters(byClock: countersFrom.milliseconds, entropy: request.low)
         }
+        if let shard { state.coordination.set(RowKey(.shardIndex), shard) }
         state.setMembers(list)
         return list
     }

@@ -14,7 +14,11 @@ public enum NamespaceRejection: Error, Sendable, Equatable {
     case unknownNode(String)
     /// This node hosts the maximum number of replicas.
     case nodeFull(String)
-    /// The cluster has the maximum number of namespaces.
+    /// This node is draining, and so takes no replicas.
+    case nodeDraining(String)
+    /// If `node` were drained, no other node could take a replica of this namespace.
+    case noReplacement(String, node: String)
+    /// The cluster has the maximum number of Raft groups.
     case tooMany
     /// The namespace could lose its quorum if `nodes` left the cluster. `unreachable` host its other
     /// replicas.
@@ -25,7 +29,7 @@ extension NamespaceRejection: BinaryCodable {
     var status: OutcomeStatus {
         switch self {
         case .notFound, .unknownNode: .notFound
-        case .exists, .notReady, .tooFewNodes, .needsNodes: .conflict
+        case .exists, .notReady, .tooFewNodes, .needsNodes, .nodeDraining, .noReplacement: .conflict
         case .nodeFull, .tooMany: .full
         }
     }
@@ -39,6 +43,8 @@ extension NamespaceRejection: BinaryCodable {
         case .nodeFull(let node): writer.tagged(5, node)
         case .tooMany: writer.byte(6)
         case .unknownNode(let node): writer.tagged(8, node)
+        case .nodeDraining(let node): writer.tagged(9, node)
+        case .noReplacement(let name, let node): writer.tagged(10, name, node)
         case .needsNodes(let name, let nodes, let unreachable, let isMoving):
             writer.tagged(7, name, nodes, unreachable, isMoving)
         }
@@ -57,6 +63,8 @@ extension NamespaceRejection: BinaryCodable {
                 try reader.next(), nodes: try reader.next(), unreachable: try reader.next(),
                 isMoving: try reader.next())
         case 8: self = .unknownNode(try reader.next())
+        case 9: self = .nodeDraining(try reader.next())
+        case 10: self = .noReplacement(try reader.next(), node: try reader.next())
         default: throw .malformed
         }
     }

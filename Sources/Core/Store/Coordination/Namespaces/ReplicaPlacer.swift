@@ -1,48 +1,136 @@
 package import Primitives
 
 extension Limits {
-    /// The maximum number of namespaces.
-    package static let namespaces = 1_000
-    /// The maximum number of namespace replicas on one node. Each has threads and sends heartbeats.
-    package static let replicasPerNode = 64
+    /// The maximum number of Raft groups besides the root group. A namespace has one for each shard.
+    package static let groups = 10_000
+    /// The maximum number of namespace replicas on one node. Each has threads and file descriptors.
+    package static let replicasPerNode = 256
 }
 
-/// Chooses the nodes for replicas. It runs in the state machine, so it sees only replicated state.
+/// Ranks the nodes for a replica. It also runs in the state machine, so it is deterministic.
 struct ReplicaPlacer {
-    private let members: [ClusterMember]
-    /// The nodes that are chosen last, because they were unreachable when the command was proposed.
-    private let unreachable: [NodeID]
-    private var replicaCounts: [NodeID: Int] = [:]
+    struct Candidate {
+        let member: ClusterMember
+        /// A number for each prefix of the node's zone. Nodes in the same failure domain have equal numbers.
+        var domains: [Int] = []
+        var isDraining = false, isReachable = true
+        /// The number of replicas and the memory in use, once all moves under way have finished.
+        var load = 0, memoryUsed = 0
+        /// 0 if the node has not reported its memory.
+        var memoryLimit = 0
 
-    init(members: [ClusterMember], namespaces: [Namespace], unreachable: [NodeID] = []) {
-        (self.members, self.unreachable) = (members, unreachable)
+        var id: NodeID { member.id }
+        var isFull: Bool { load >= Limits.replicasPerNode }
+
+        /// Returns whether `bytes` more would take the memory in use above `percent` of the limit.
+        func exceeds(percent: Int, adding bytes: Int = 0) -> Bool {
+            memoryLimit > 0 && memoryUsed + bytes > memoryLimit / 100 * percent
+        }
+    }
+
+    /// Replicas move off a node above the high mark, but only to nodes that stay below the low mark. The gap
+    /// keeps them from moving back.
+    static let lowMemoryMark = 60, highMemoryMark = 70
+
+    private(set) var candidates: [Candidate]
+    private var indices: [NodeID: Int] = [:]
+    /// The largest reported size of each group's replicas.
+    private var sizes: [GroupID: Int] = [:]
+
+    /// Creates a placer for new members, about which nothing has been reported.
+    init(members: [ClusterMember]) {
+        candidates = members.map { Candidate(member: $0) }
+        for (index, member) in members.enumerated() { indices[member.id] = index }
+    }
+
+    init(_ state: Keyspace, namespaces: some Sequence<Namespace>, unreachable: some Sequence<NodeID> = []) {
+        self.init(members: state.memberList.active)
+        var domains: [[Substring]: Int] = [:]
+        for index in candidates.indices {
+            let placement = state.placement(of: candidates[index].id)
+            let parts = placement.report.zone.split(separator: "/")
+            for prefix in parts.indices.map({ Array(parts[...$0]) }) {
+                domains[prefix] = domains[prefix] ?? domains.count
+                candidates[index].domains.append(domains[prefix, default: 0])
+            }
+            candidates[index].isDraining = placement.isDraining
+            candidates[index].memoryLimit = placement.report.memoryLimit
+            // Count only the memory outside the replicas here. The desired replicas are added below.
+            candidates[index].memoryUsed = placement.report.memoryUsed
+            for replica in placement.report.replicas {
+                sizes[replica.group] = max(replica.bytes, sizes[replica.group, default: 0])
+                candidates[index].memoryUsed -= replica.bytes
+            }
+        }
+        for node in unreachable { if let index = indices[node] { candidates[index].isReachable = false } }
         for namespace in namespaces {
-            for replica in namespace.desiredReplicas { replicaCounts[replica.node, default: 0] += 1 }
+            for replica in namespace.replicas where !replica.isLeaving {
+                adjustLoad(of: replica.node, by: 1, for: namespace.group)
+            }
         }
     }
 
-    /// The number of members that can take no further replica.
-    var fullNodeCount: Int { members.count { isFull($0) } }
+    subscript(node: NodeID) -> Candidate? { indices[node].map { candidates[$0] } }
 
-    func isFull(_ member: ClusterMember) -> Bool {
-        replicaCounts[member.id, default: 0] >= Limits.replicasPerNode
+    func size(of group: GroupID) -> Int { sizes[group, default: 0] }
+
+    /// Treats a node as draining.
+    mutating func exclude(_ node: NodeID) {
+        if let index = indices[node] { candidates[index].isDraining = true }
     }
 
-    /// Returns at most `count` hosts for a namespace: its current ones, then those with the fewest replicas.
-    mutating func nodes(for namespace: Namespace, count: Int) -> [ClusterMember] {
-        let hosts = Set(namespace.desiredReplicas.map(\.node))
-        let current = ranked(members.filter { hosts.contains($0.id) }).prefix(count)
-        let added = ranked(members.filter { !hosts.contains($0.id) && !isFull($0) })
-            .prefix(count - current.count)
-        for member in added { replicaCounts[member.id, default: 0] += 1 }
-        return (current + added).sorted { $0.id < $1.id }
+    mutating func adjustLoad(of node: NodeID, by change: Int, for group: GroupID) {
+        guard let index = indices[node] else { return }
+        candidates[index].load += change
+        candidates[index].memoryUsed += change * size(of: group)
     }
 
-    private func ranked(_ candidates: [ClusterMember]) -> [ClusterMember] {
-        func rank(_ member: ClusterMember) -> (Int, Int, NodeID) {
-            (unreachable.contains(member.id) ? 1 : 0, replicaCounts[member.id, default: 0], member.id)
+    /// Returns the number of failure domains that a node shares with the others.
+    static func overlap(of node: Candidate, with others: [Candidate]) -> Int {
+        var overlap = 0
+        for other in others where other.id != node.id {
+            let shared = zip(node.domains, other.domains).count { $0 == $1 }
+            // Equal zones with several parts name one machine, which is the worst place for a second replica.
+            overlap += shared > 1 && node.domains == other.domains ? shared + 8 : shared
         }
-        return candidates.sorted { rank($0) < rank($1) }
+        return overlap
+    }
+
+    /// Returns the best of the nodes that `isEligible` accepts for a further replica beside `others`.
+    func best(beside others: [Candidate], size: Int, where isEligible: (Candidate) -> Bool) -> Candidate? {
+        var best: (rank: (Int, Int, Int, Int), node: Candidate)?
+        for node in candidates where !node.isDraining && !node.isFull && isEligible(node) {
+            guard !others.contains(where: { $0.id == node.id }) else { continue }
+            let rank = (
+                node.isReachable ? 0 : 1, Self.overlap(of: node, with: others),
+                node.exceeds(percent: Self.lowMemoryMark, adding: size) ? 1 : 0, node.load
+            )
+            if best.map({ rank < $0.rank }) ?? true { best = (rank, node) }
+        }
+        return best?.node
+    }
+
+    /// Returns as many of the hosts that a namespace wants as there are: its current ones, then the best
+    /// others.
+    mutating func nodes(for namespace: Namespace, replacingDraining: Bool = false) -> [ClusterMember] {
+        var hosts = namespace.desiredReplicas.compactMap { self[$0.node] }
+        if replacingDraining { hosts.removeAll(where: \.isDraining) }
+        while hosts.count > namespace.replicaCount {
+            func rank(_ node: Candidate) -> (Int, Int, Int, NodeID) {
+                let isUnwanted = !node.isReachable || node.isDraining
+                return (isUnwanted ? 1 : 0, Self.overlap(of: node, with: hosts), node.load, node.id)
+            }
+            guard let worst = hosts.max(by: { rank($0) < rank($1) }) else { break }
+            hosts.removeAll { $0.id == worst.id }
+            adjustLoad(of: worst.id, by: -1, for: namespace.group)
+        }
+        while hosts.count < namespace.replicaCount,
+            let node = best(beside: hosts, size: size(of: namespace.group), where: { _ in true })
+        {
+            hosts.append(node)
+            adjustLoad(of: node.id, by: 1, for: namespace.group)
+        }
+        return hosts.map(\.member).sorted { $0.id < $1.id }
     }
 }
 
@@ -77,15 +165,16 @@ extension Keyspace {
 
     /// Replaces the replicas on removed nodes, and adds those for which the cluster had too few nodes.
     mutating func repairNamespaces(unreachable: [NodeID] = []) {
-        let (all, members) = (namespaces(), memberList.active)
-        var placer = ReplicaPlacer(members: members, namespaces: all, unreachable: unreachable)
+        let all = namespaces()
+        guard !all.isEmpty else { return }
+        var placer = ReplicaPlacer(self, namespaces: all, unreachable: unreachable)
         for old in all {
             var namespace = old
             if namespace.isReady {
-                namespace.assign(to: placer.nodes(for: namespace, count: namespace.replicaCount))
+                namespace.assign(to: placer.nodes(for: namespace), because: .request)
             } else if old.replicas.contains(where: { memberList.hasRemoved($0.node) }) {
                 // A bootstrap needs all initial replicas, so start over. No client has used the group yet.
-                let nodes = placer.nodes(for: namespace, count: namespace.replicaCount)
+                let nodes = placer.nodes(for: namespace)
                 guard !nodes.isEmpty else { continue }
                 namespace.group = nextGroupID()
                 namespace.reset(to: nodes)
@@ -97,9 +186,10 @@ extension Keyspace {
     /// Distributes the namespaces over the members of a cluster that is restored from a backup. Returns the
     /// name of a namespace for which no node has room, if there is one.
     package mutating func placeRestoredNamespaces(on members: [ClusterMember]) -> String? {
-        var placer = ReplicaPlacer(members: members, namespaces: [])
+        var placer = ReplicaPlacer(members: members)
         for var namespace in namespaces() {
-            let nodes = placer.nodes(for: Namespace(), count: namespace.replicaCount)
+            (namespace.replicas, namespace.isPinned) = ([], false)
+            let nodes = placer.nodes(for: namespace)
             guard !nodes.isEmpty else { return namespace.name }
             namespace.reset(to: nodes)
             for index in namespace.replicas.indices { namespace.replicas[index].isVoter = namespace.isReady }

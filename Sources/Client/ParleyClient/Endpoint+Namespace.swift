@@ -1,20 +1,3 @@
-extension ParleyResponse {
-    static let noReplicaReason =
-        "no replica of the namespace serves requests, or none advertises the same scheme"
-
-    /// If the node has no replica of the requested namespace, the endpoints that have one, the best first.
-    /// The node has not executed the request.
-    var replicas: [Endpoint]? {
-        guard status == 307, let text = header("parley-replicas"), let list = try? Endpoint.list(text).get()
-        else { return nil }
-        // Never let a redirect send credentials or data without the encryption that the caller chose.
-        let isSecure = endpoint.url.hasPrefix("https:")
-        return list.filter { !isSecure || $0.url.hasPrefix("https:") }.map {
-            $0.with(credentialsOf: endpoint)
-        }
-    }
-}
-
 extension Endpoint {
     /// The namespace that the URL's path ends with; nil if it names none, or the default one.
     public var namespace: String? {

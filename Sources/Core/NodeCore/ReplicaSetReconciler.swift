@@ -1,0 +1,74 @@
+import Consensus
+package import Primitives
+import Replication
+package import Store
+
+/// Decides what a namespace's leader does next to bring its group to the replicas that the catalogue lists.
+///
+/// The node is passed `inout` only because reading it would copy it.
+package struct ReplicaSetReconciler {
+    package enum Step: Equatable {
+        /// Propose ``SetReplicas`` for this version in the group.
+        case adopt(version: UInt64)
+        case transferLeadership(to: NodeID)
+        /// Propose ``SettleNamespace`` for this version in the root group.
+        case confirm(version: UInt64)
+    }
+
+    private static let retryInterval = Instant.TimeAmount.seconds(1)
+
+    private var lastAttempt: (step: Step, retryAt: Instant)?
+    /// The last version for which this replica has tried to pass on its leadership.
+    private var transferVersion: UInt64 = 0
+
+    package init() {}
+
+    package func deadline(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Instant {
+        nextStep(for: namespace, &node, at: now).map(deadline) ?? .never
+    }
+
+    /// Returns the step that is due, and records the attempt.
+    package mutating func takeStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
+        guard let step = nextStep(for: namespace, &node, at: now), deadline(of: step) <= now else {
+            return nil
+        }
+        lastAttempt = (step, now + Self.retryInterval)
+        if case .transferLeadership = step { transferVersion = namespace.version }
+        return step
+    }
+
+    private func deadline(of step: Step) -> Instant {
+        lastAttempt.flatMap { $0.step == step ? $0.retryAt : nil } ?? .zero
+    }
+
+    private func nextStep(for namespace: Namespace, _ node: inout Node, at now: Instant) -> Step? {
+        guard namespace.settledVersion < namespace.version, node.replica.raft.isReady,
+            node.replica.keyspace.agreedLevel >= .namespaces, node.replica.keyspace.historyID != nil
+        else { return nil }
+        let adopted = node.replica.keyspace.memberList.version
+        if adopted < namespace.version { return .adopt(version: namespace.version) }
+        if isPlanted(.confirmsMoveEarly) { return .confirm(version: adopted) }
+        let isDone =
+            adopted == namespace.version
+            && node.replica.raft.configurationIndex <= node.replica.keyspace.appliedIndex
+            && node.membershipStep(at: now) == .done
+        guard isDone, node.replica.raft.transferTarget == nil else { return nil }
+        return preferredLeader(of: namespace, &node, at: now).map { .transferLeadership(to: $0) }
+            ?? .confirm(version: adopted)
+    }
+
+    /// Returns the replica that should lead, so that the leaders of many groups are spread over the nodes;
+    /// nil if that is this one, or can't take over now.
+    private func preferredLeader(of namespace: Namespace, _ node: inout Node, at now: Instant) -> NodeID? {
+        let replicas = namespace.desiredReplicas.sorted { $0.node < $1.node }
+        guard transferVersion < namespace.version, replicas.count == namespace.replicas.count else {
+            return nil
+        }
+        let preferred = replicas[Int(namespace.group.rawValue % UInt64(replicas.count))].id
+        let isCaughtUp = node.replica.raft.peers.contains { peer in
+            peer.id == preferred && peer.match > .zero
+                && peer.lastContact.map { now - $0 < .milliseconds(250) } == true
+        }
+        return isCaughtUp ? preferred : nil
+    }
+}

@@ -1,0 +1,92 @@
+// Routes that show and configure automatic placement.
+
+import HTTP
+import JSON
+import Primitives
+import Store
+
+extension RouteEntry {
+    static let placement: [RouteEntry] = [
+        read("getPlacement", "/placement", .read(.cluster)) { _, _ throws(Problem) in
+            .lookup { keyspace, _ in .json { writePlacement(of: keyspace, to: &$0) } }
+        },
+        write("changePlacement", .patch, "/placement", .of(ChangePlacement.self)) {
+            (reply: Reply<ChangePlacement>) in
+            .json { write(reply.output, to: &$0) }
+        } _: { api, request throws(Problem) in
+            try placementChange(AuthRequestBody(request, api, ["repair_after", "paused"]))
+        }
+        .errors(.badJSON, .invalid),
+    ]
+
+    /// Plans `PATCH /members/{name}` with the field `drain`.
+    static func planDrain(_ name: String, _ isDraining: Bool, _ request: RequestContext, _ api: HTTPAPI)
+        throws(Problem) -> Plan
+    {
+        guard request.parameters[.wait] == nil else {
+            throw Problem(.badRequest, "a drain does not support wait: follow it with GET /placement")
+        }
+        let action = DrainNode { ($0.name, $0.isDraining) = (name, isDraining) }
+        return .write(
+            try plan(action, .patch, request, api, allowsHold: false) { reply in
+                .json { json in
+                    if let member = reply.output.member(named: name) { write(member, to: &json) }
+                    json.field("draining", isDraining)
+                }
+            })
+    }
+
+    private static func placementChange(_ body: AuthRequestBody) throws(Problem) -> ChangePlacement {
+        var action = ChangePlacement()
+        if let text = try body.text("repair_after") {
+            action.repairAfter = parseDuration(Array(text.utf8))?.milliseconds
+            guard action.repairAfter.map(PlacementSettings.repairDelays.contains) == true else {
+                throw Problem.invalid("repair_after", "must be from 1s to 8760h, for example 30s, 5m or 1h")
+            }
+        }
+        if let value = body.json["paused"], value != .null {
+            guard let isPaused = value.bool else { throw Problem.invalid("paused", "must be true or false") }
+            action.isPaused = isPaused
+        }
+        guard action.repairAfter != nil || action.isPaused != nil else {
+            throw Problem.invalid("", "must have repair_after or paused")
+        }
+        return action
+    }
+
+    private static func write(_ settings: PlacementSettings, to json: inout JSONWriter) {
+        json.field("repair_after_ms", settings.repairAfter)
+        json.field("paused", settings.isPaused)
+    }
+
+    private static func writePlacement(of keyspace: Keyspace, to json: inout JSONWriter) {
+        let namespaces = keyspace.namespaces()
+        var counts: [NodeID: Int] = [:]
+        for replica in namespaces.flatMap(\.replicas) { counts[replica.node, default: 0] += 1 }
+        write(keyspace.placementSettings, to: &json)
+        json.name("nodes")
+        json.beginArray()
+        for member in keyspace.memberList.active {
+            let placement = keyspace.placement(of: member.id)
+            json.beginObject()
+            json.field("name", member.name)
+            if !placement.report.zone.isEmpty { json.field("zone", placement.report.zone) }
+            json.field("replicas", counts[member.id, default: 0])
+            json.field("draining", placement.isDraining)
+            if placement.report.memoryLimit > 0 {
+                json.field("memory_bytes", placement.report.memoryUsed)
+                json.field("memory_limit_bytes", placement.report.memoryLimit)
+            }
+            json.endObject()
+        }
+        json.endArray()
+        json.name("moves")
+        json.beginArray()
+        for namespace in namespaces where namespace.isMoving {
+            json.beginObject()
+            writeGroup(namespace, to: &json)
+            json.endObject()
+        }
+        json.endArray()
+    }
+}

@@ -1,0 +1,273 @@
+package import HTTP
+import Primitives
+package import Store
+import WatchProtocol
+
+/// Where a request for a sharded namespace goes.
+package enum ShardRoute {
+    /// One shard serves this form of the request.
+    case shard(Int, HTTP.Request)
+    case merged(any ShardMerger)
+    /// The request is invalid, whatever the shards.
+    case response(HTTP.Response)
+    case rejected(Problem)
+}
+
+/// Finds the shards that a request concerns.
+package struct ShardRouter {
+    private static let namedResources: Set<Substring> = [
+        "kv", "locks", "elections", "semaphores", "queues", "barriers",
+    ]
+    /// These resources refer to each other by IDs, from which no shard follows.
+    private static let unsharded: Set<Substring> = ["tasks", "workers", "schedules", "jobs", "groups"]
+
+    private let api: HTTPAPI
+    private let namespace: String
+    private let sharding: Sharding
+    /// The shard that the client has addressed, as in `/ns/orders.3`.
+    private let addressed: Int?
+
+    /// `name` is that of the namespace, or of one of its shards.
+    package init(_ name: String, _ sharding: Sharding, api: HTTPAPI) {
+        (namespace, addressed) = Namespace.split(name)
+        (self.sharding, self.api) = (sharding, api)
+    }
+
+    /// Routes a request that needs no parsing; nil for all others.
+    package func quickRoute(_ request: HTTP.Request) -> ShardRoute? {
+        if request.method == .options { return .shard(addressed ?? 0, request) }
+        guard request.path.starts(with: "/kv/".utf8), request.field("parley-fence") == nil,
+            request.query.isEmpty || (try? Query(parsing: request.query))?["fence"] == nil,
+            let key = PercentEncoding.decode(request.path[4...])
+        else { return nil }
+        return route(request, to: [sharding.shard(of: key)])
+    }
+
+    package func route(_ request: HTTP.Request) -> ShardRoute {
+        // A position or a page token of a merged response is not valid for a shard, so it is parsed apart.
+        let query = (try? Query(parsing: request.query)) ?? Query()
+        let start = request.field("last-event-id").map { Array($0) } ?? query["from"]?.value
+        let hasPosition = start?.first == UInt8(ascii: "p")
+        // An EventSource reconnects to its original URL, with a `Last-Event-ID` that supersedes `from`.
+        let isSuperseded = !hasPosition && query["from"]?.value.first == UInt8(ascii: "p")
+        let request = isSuperseded ? request.replacingParameters([("from", nil)]) : request
+        var plain = request.replacingParameters([("cursor", nil)])
+        if hasPosition {
+            plain = plain.replacingParameters([("from", nil)]).replacingFields([("last-event-id", nil)])
+        }
+        let (plan, index) = api.planAndRoute(for: plain)
+        if case .response(let response) = plan { return .response(response) }
+        guard let entry = index?.entry, let resource = entry.pattern.split(separator: "/").first else {
+            return needsShard(request, "this request")
+        }
+        if Self.unsharded.contains(resource) {
+            return .rejected(
+                Problem(
+                    .crossShard,
+                    "\(resource) need a namespace without shards, and '\(namespace)' has \(sharding.count)"))
+        }
+        switch plan {
+        case .write(let write): return route(request, write, on: entry)
+        case .importLines: return routeImport(request, on: entry)
+        case .read(let read):
+            if case .transaction(let transaction) = read.target {
+                return route(request, to: shards(of: transaction))
+            }
+            if case .watch(let watch) = read.target {
+                return routeWatch(
+                    hasPosition ? plain : request, watch, position: hasPosition ? start : nil, read)
+            }
+            if Self.namedResources.contains(resource), let name = api.capture(of: request, on: entry) {
+                return route(request, to: [sharding.shard(of: name)])
+            }
+            if ["/auth/whoami", "/auth/check"].contains(entry.pattern) {
+                return .shard(addressed ?? 0, request)
+            }
+            return routeList(request, read, on: entry, cursor: query["cursor"]?.value)
+        default:
+            return resource == "auth" ? .shard(addressed ?? 0, request) : needsShard(request, entry.pattern)
+        }
+    }
+
+    // MARK: Writes
+
+    private func route(_ request: HTTP.Request, _ write: WritePlan, on entry: RouteEntry) -> ShardRoute {
+        let fences = write.fences.map { shard(of: $0) }
+        guard case .operation(let operation) = write.change else { return needsShard(request, entry.pattern) }
+        if case .transaction(let transaction) = operation {
+            return route(request, to: shards(of: transaction) + fences)
+        }
+        if case .deleteRange(let range) = operation {
+            if let shard = sharding.shard(of: range) { return route(request, to: [shard] + fences) }
+            guard addressed == nil, fences.isEmpty else {
+                return needsShard(request, "a fenced deletion of this range")
+            }
+            return .merged(BroadcastMerger(.delete, context(request, write.traits)))
+        }
+        if addressed == nil, entry.id == .changeCompaction || entry.pattern.hasPrefix("/auth/quotas") {
+            return .merged(BroadcastMerger(.setting, context(request, write.traits)))
+        }
+        guard let resource = entry.pattern.split(separator: "/").first,
+            Self.namedResources.contains(resource),
+            let name = api.capture(of: request, on: entry)
+        else { return needsShard(request, entry.pattern) }
+        let deadLetter = (operation.action as? PutQueue)?.settings.deadLetter.map { [Array($0.utf8)] } ?? []
+        return route(request, to: ([name] + deadLetter).map { sharding.shard(of: $0) } + fences)
+    }
+
+    private func routeImport(_ request: HTTP.Request, on entry: RouteEntry) -> ShardRoute {
+        guard addressed == nil else {
+            return .rejected(Problem(.crossShard, "import into '\(namespace)', which finds each key's shard"))
+        }
+        var traits = RequestTraits()
+        let parameters = (try? api.accept(request, on: entry, traits: &traits)) ?? Parameters()
+        let fences = try? api.fences(
+            RequestContext(http: request, capture: [], second: nil, parameters: parameters, traits: traits))
+        let shards = Set((fences ?? []).map { shard(of: $0) })
+        guard shards.count <= 1 else { return route(request, to: Array(shards)) }
+        return .merged(ImportMerger(fenceShard: shards.first, context(request, api.traits(of: request))))
+    }
+
+    private func shard(of fence: Fence) -> Int { sharding.shard(of: Array(fence.lock.name.utf8)) }
+
+    /// Returns the shard of everything that any branch of a transaction uses; nil for a range that spans
+    /// shards.
+    private func shards(of transaction: Transaction) -> [Int?] {
+        let tested = transaction.conditions.flatMap { condition -> [Int?] in
+            switch condition {
+            case .value(let key, _, _), .revision(let key, _, _), .createRevision(let key, _, _),
+                .version(let key, _, _), .lease(let key, _, _):
+                [sharding.shard(of: key)]
+            case .count(let range, _, _): [sharding.shard(of: range)]
+            case .held(let fence, _): [shard(of: fence)]
+            // Another shard may have the lease.
+            case .leaseExists: [nil]
+            }
+        }
+        return tested
+            + (transaction.then + (transaction.otherwise ?? [])).flatMap { step -> [Int?] in
+                switch step {
+                case .put(let key, _, _), .delete(let key, _), .leasedPut(let key, _, _, _),
+                    .increment(let key, _),
+                    .get(let key):
+                    [sharding.shard(of: key)]
+                case .deleteRange(let range), .list(let range, _): [sharding.shard(of: range)]
+                case .transaction(let nested): shards(of: nested)
+                case .enqueue(let queue, _), .acknowledge(let queue, _):
+                    [sharding.shard(of: Array(queue.utf8))]
+                }
+            }
+    }
+
+    // MARK: Reads
+
+    private func routeList(_ request: HTTP.Request, _ read: ReadPlan, on entry: RouteEntry, cursor: [UInt8]?)
+        -> ShardRoute
+    {
+        var query: ListMerger.Query
+        let parameters = (try? Parameters(request.query, of: entry)) ?? Parameters()
+        let limit = (try? api.limit(parameters)) ?? api.settings.limits.pageCount
+        switch read.target {
+        case .range(let range):
+            if let shard = sharding.shard(of: range.range) { return route(request, to: [shard]) }
+            if range.sort != .key { return needsShard(request, "sorting this range") }
+            query = .init(
+                fingerprint: range.fingerprint, limit: range.limit, listsKeys: true, link: range.link)
+            (query.hasDelimiter, query.isDescending) = (range.delimiter != nil, range.descending)
+        case .difference(let difference):
+            return sharding.shard(of: difference.range).map { route(request, to: [$0]) }
+                ?? needsShard(request, "a diff of this range")
+        case .locks(let locks): query = .init(fingerprint: locks.fingerprint, limit: limit, link: locks.link)
+        case .query where ["/queues", "/barriers"].contains(entry.pattern):
+            query = .init(
+                fingerprint: fnv1a(entry.pattern.utf8.dropFirst()), limit: limit, link: PageLink(request))
+        default: return needsShard(request, entry.pattern)
+        }
+        if let addressed { return .shard(addressed, request) }
+        if let name = [Parameter.rev, .at, .since, .after, .minRevision].first(where: {
+            parameters[$0] != nil
+        }) {
+            return needsShard(request, "\(name.rawValue) on this range")
+        }
+        let context = context(request, read.traits)
+        if case .range(let range) = read.target, range.content == .count {
+            return .merged(BroadcastMerger(.count, context))
+        }
+        let position = cursor.flatMap { ListMerger.Cursor($0, of: query.fingerprint, shards: sharding.count) }
+        if let cursor, position == nil {
+            return .rejected(
+                parameters.invalid(.cursor, cursor, "must be the 'next' value from the same list"))
+        }
+        return .merged(ListMerger(query, after: position, context))
+    }
+
+    private func routeWatch(
+        _ request: HTTP.Request, _ watch: WatchQuery, position text: [UInt8]?, _ read: ReadPlan
+    )
+        -> ShardRoute
+    {
+        let position = text.flatMap { ShardPosition($0, count: sharding.count) }
+        if let text, position == nil {
+            return .rejected(Parameters().invalid(.from, text, "must be a position of this namespace"))
+        }
+        let shards = Set(watch.request.filter.parts.map { sharding.shard(of: $0.range) })
+        if let shard = (shards.count == 1 ? shards.first ?? nil : nil) ?? addressed {
+            let resumed = position.map {
+                request.replacingParameters([("from", "\($0.next[shard])"), ("snapshot", nil)])
+            }
+            return route(resumed ?? request, to: [shard])
+        }
+        // Revision 1 is the beginning of every shard.
+        var start = position
+        if case .from(let revision) = watch.request.start {
+            guard revision.rawValue == 1 else {
+                return .rejected(
+                    Problem(
+                        .crossShard, "this watch spans shards, so from must be a position, not a revision"))
+            }
+            start = ShardPosition(next: Array(repeating: 1, count: sharding.count))
+        }
+        guard read.freshness.minRevision == nil else {
+            return needsShard(request, "min_revision on this range")
+        }
+        return .merged(WatchMerger(watch.request, from: start, context(request, read.traits)))
+    }
+
+    // MARK: Results
+
+    private func route(_ request: HTTP.Request, to shards: [Int?]) -> ShardRoute {
+        guard let shard = shards.first ?? addressed ?? 0, shards.allSatisfy({ $0 == shard }) else {
+            let rule =
+                sharding.depth == 0
+                ? "each name has its own shard"
+                : """
+                names share a shard if their first \(sharding.depth) \
+                segment\(sharding.depth == 1 ? " is" : "s are") equal
+                """
+            let names = Set(shards.compactMap(\.self)).sorted().prefix(4).map(String.init)
+            let which = names.count > 1 ? " (\(names.joined(separator: ", ")))" : ""
+            return .rejected(
+                Problem(.crossShard, "the request spans shards of '\(namespace)'\(which), where \(rule)"))
+        }
+        guard addressed ?? shard == shard else {
+            let name = sharding.name(ofShard: shard, in: namespace)
+            return .rejected(
+                Problem(.crossShard, "the request belongs to the shard \(name): use /ns/\(namespace)"))
+        }
+        return .shard(shard, request)
+    }
+
+    /// Routes a request that makes sense only for one shard, which the client must choose.
+    private func needsShard(_ request: HTTP.Request, _ subject: String) -> ShardRoute {
+        if let addressed { return .shard(addressed, request) }
+        let last = sharding.name(ofShard: sharding.count - 1, in: namespace)
+        return .rejected(
+            Problem(
+                .crossShard,
+                "\(subject) needs a single shard: address one, from /ns/\(namespace).0 to /ns/\(last)"))
+    }
+
+    private func context(_ request: HTTP.Request, _ traits: RequestTraits) -> MergeContext {
+        MergeContext(request, namespace: namespace, sharding: sharding, traits: traits, api: api)
+    }
+}

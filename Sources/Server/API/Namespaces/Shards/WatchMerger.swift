@@ -1,0 +1,182 @@
+import HTTP
+import JSON
+import Primitives
+import WatchProtocol
+
+/// Merges the shards' watch streams. Each shard's order is kept, and each complete revision comes with the
+/// position from which a new stream would continue.
+final class WatchMerger: ShardMerger {
+    private struct Shard {
+        var response = ShardResponse()
+        /// The stream's bytes, the start of the next line in them, and how far that line has been searched.
+        var input: [UInt8] = [], start = 0, searched = 0
+        var isInSnapshot: Bool
+        var hasEnded = false
+
+        var isStreaming: Bool { response.head?.status == 200 }
+
+        /// Returns the end of the next line; nil if it is incomplete.
+        mutating func lineEnd() -> Int? {
+            let end = input[searched...].firstIndex(of: UInt8(ascii: "\n"))
+            searched = end ?? input.count
+            return end
+        }
+    }
+
+    private static let linesPerStep = 256
+
+    let isEndless = true
+    private let context: MergeContext
+    private let watch: WatchRequest
+    private let from: ShardPosition?
+    private var position: ShardPosition
+    private var shards: [Shard]
+    private var sent = 0
+    private var hasBegun = false
+    /// The shard that is read next. It does not change in the middle of a revision.
+    private var current = 0, isMidRevision = false
+    private var snapshotsLeft: Int
+    private var revisionsLeft: Int
+    private var output: [UInt8] = []
+
+    init(_ watch: WatchRequest, from: ShardPosition?, _ context: MergeContext) {
+        (self.watch, self.from, self.context) = (watch, from, context)
+        let isSnapshot = from == nil && watch.start == .snapshot
+        shards = context.shards.map { _ in Shard(isInSnapshot: isSnapshot) }
+        position = from ?? ShardPosition(next: shards.map { _ in 0 })
+        (snapshotsLeft, revisionsLeft) = (isSnapshot ? shards.count : 0, watch.maxRevisions ?? .max)
+    }
+
+    func receive(head: HTTP.Response?, body: [UInt8], isLast: Bool, from index: Int) {
+        let isStreaming = head?.status == 200 || shards[index].isStreaming
+        shards[index].response.append(head: head, body: isStreaming ? [] : body, isLast: isLast)
+        guard isStreaming else { return }
+        if from == nil, let revision = head?.fieldText("Parley-Revision").flatMap({ UInt64($0) }) {
+            position.next[index] = revision + 1
+        }
+        shards[index].input.removeFirst(shards[index].start)
+        (shards[index].searched, shards[index].start) = (shards[index].searched - shards[index].start, 0)
+        shards[index].input += body
+    }
+
+    func fail(_ problem: Problem, from shard: Int) { shards[shard].response.fail(problem) }
+    func wantsMore(from shard: Int) -> Bool { shards[shard].lineEnd() == nil }
+
+    func next() -> MergeStep? {
+        if sent < shards.count {
+            var changes: [(name: String, value: String?)] = [("max", nil)]
+            if let from { changes += [("from", "\(from.next[sent])"), ("snapshot", nil)] }
+            sent += 1
+            return .request(context.request.replacingParameters(changes), shard: sent - 1)
+        }
+        guard hasBegun else { return begin() }
+        var (lines, idle) = (0, 0)
+        while lines < Self.linesPerStep, idle < shards.count, output.count < 64 << 10 {
+            switch advance(current) {
+            case .finished: return .end(takeOutput())
+            case .read: (lines, idle) = (lines + 1, 0)
+            case .idle: idle = isMidRevision ? shards.count : idle + 1
+            }
+            if !isMidRevision { current = (current + 1) % shards.count }
+        }
+        if !output.isEmpty { return .write(takeOutput()) }
+        return idle < shards.count ? .pause : nil
+    }
+
+    private func begin() -> MergeStep? {
+        if let index = shards.firstIndex(where: { $0.response.problem != nil && !$0.isStreaming }),
+            let problem = shards[index].response.problem
+        {
+            return context.respond(context.attribute(problem, to: index))
+        }
+        guard shards.allSatisfy(\.isStreaming) else { return nil }
+        hasBegun = true
+        bookmark()
+        return .begin(context.streamHead(isEvents: watch.filter.format == .events))
+    }
+
+    private enum Progress { case read, idle, finished }
+
+    /// Handles a shard's next line, or the end of its stream.
+    private func advance(_ index: Int) -> Progress {
+        // Changes must follow the snapshots of all shards.
+        guard !shards[index].hasEnded, shards[index].isInSnapshot || snapshotsLeft == 0 else { return .idle }
+        if let end = shards[index].lineEnd() {
+            let line = shards[index].input[shards[index].start..<end]
+            (shards[index].start, shards[index].searched) = (end + 1, end + 1)
+            return handle(line, from: index) ? .read : .finished
+        }
+        guard shards[index].response.isComplete else { return .idle }
+        if shards[index].response.problem != nil || watch.wait == nil {
+            let problem =
+                shards[index].response.problem ?? Problem(.namespaceUnavailable, "its stream has ended")
+            end(with: problem, from: index)
+            return .finished
+        }
+        shards[index].hasEnded = true
+        guard shards[index].isInSnapshot || isMidRevision || shards.allSatisfy(\.hasEnded) else {
+            return .read
+        }
+        bookmark()
+        return .finished
+    }
+
+    /// Returns false if the line ends the merged stream.
+    private func handle(_ line: ArraySlice<UInt8>, from index: Int) -> Bool {
+        guard let json = try? JSONValue(parsing: line) else { return true }
+        if let error = json["error"] {
+            end(with: Problem(json: error), from: index)
+            return false
+        }
+        if let bookmark = json["bookmark"]?.unsigned { position.next[index] = bookmark + 1 }
+        if json["bye"] != nil {
+            bookmark(event: "bye") { $0.field("bye", "shutting_down") }
+            return false
+        }
+        if json["snapshot_end"] != nil {
+            (shards[index].isInSnapshot, snapshotsLeft) = (false, snapshotsLeft - 1)
+            bookmark { $0.field("snapshot_end", true) }
+        } else if json["bookmark"] != nil {
+            // The first shard's bookmarks set the pace, so that their number does not grow with the shards.
+            if index == 0 { bookmark() }
+        } else if json["events"] != nil, let revision = json["revision"]?.unsigned {
+            isMidRevision = json["more"] != nil
+            if !isMidRevision { (position.next[index], revisionsLeft) = (revision + 1, revisionsLeft - 1) }
+            write(line, from: index, hasPosition: !isMidRevision)
+        } else if json["items"] != nil || watch.filter.format == .lines {
+            write(line, from: index, hasPosition: false)
+        }
+        return revisionsLeft > 0
+    }
+
+    // MARK: Output
+
+    private func takeOutput() -> [UInt8] {
+        defer { output = [] }
+        return output
+    }
+
+    private func write(_ line: ArraySlice<UInt8>, from index: Int, hasPosition: Bool) {
+        let text = hasPosition ? position.description : nil
+        let isEvents = watch.filter.format == .events
+        if isEvents { output += ((text.map { "id: \($0)\n" } ?? "") + "event: change\ndata: ").utf8 }
+        output += line.dropLast()
+        output += (",\"shard\":\(index)" + (text.map { ",\"position\":\"\($0)\"" } ?? "")).utf8
+        output += (isEvents ? "}\n\n" : "}\n").utf8
+    }
+
+    /// Writes the position. There is none until the snapshot is complete.
+    private func bookmark(event: String = "bookmark", _ members: (inout JSONWriter) -> Void = { _ in }) {
+        guard snapshotsLeft == 0 || event == "bye" else { return }
+        if snapshotsLeft == 0, watch.filter.format == .events { output += "id: \(position)\n".utf8 }
+        output += watchLine(event, watch.filter.format) { json in
+            members(&json)
+            if snapshotsLeft == 0 { json.field("position", position.description) }
+        }
+    }
+
+    private func end(with problem: Problem, from index: Int) {
+        bookmark()
+        output += context.api.line(context.attribute(problem, to: index), watch.filter.format, context: nil)
+    }
+}

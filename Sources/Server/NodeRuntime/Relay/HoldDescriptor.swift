@@ -1,0 +1,52 @@
+import Primitives
+import Store
+
+/// What another replica needs to continue a hold: a lease that is renewed while its client stays connected.
+struct HoldDescriptor {
+    /// The response header in which a replica tells the relaying node about a hold.
+    static let header: StaticString = "Parley-Hold"
+
+    var lease: String
+    /// The request that acquired a lock or similar resource under the lease, if any.
+    var lockRequest: RequestID?
+    var releasesOnDisconnect: Bool
+    var member: HeldMember?
+    var timeToLive: Instant.TimeAmount
+    /// For how much longer the lease is certainly valid.
+    var remaining: Instant.TimeAmount
+}
+
+extension HoldDescriptor {
+    init(_ hold: LeaseHold, at now: Instant) {
+        self.init(
+            lease: hold.lease, lockRequest: hold.lockRequest, releasesOnDisconnect: hold.onDisconnect != nil,
+            member: hold.member, timeToLive: hold.timeToLive, remaining: max(.zero, hold.validUntil - now))
+    }
+
+    var encoded: String {
+        var writer = ByteWriter()
+        for text in [lease, lockRequest?.description ?? "", member?.group ?? "", member?.worker ?? ""] {
+            writer.string(text)
+        }
+        writer.varint(member?.generation ?? 0)
+        writer.bool(releasesOnDisconnect)
+        for span in [timeToLive, remaining] { writer.fixed(UInt32(clamping: span.milliseconds)) }
+        var text: [UInt8] = []
+        Base64.encode(writer.bytes, into: &text)
+        return String(decoding: text, as: UTF8.self)
+    }
+
+    init?(encoded: String) {
+        guard !encoded.isEmpty, let bytes = Base64.decode(Array(encoded.utf8)) else { return nil }
+        var reader = ByteReader(bytes)
+        do {
+            (lease, lockRequest) = (try reader.string(), RequestID(try reader.string()))
+            let member = HeldMember(
+                group: try reader.string(), worker: try reader.string(), generation: try reader.varint())
+            self.member = member.group.isEmpty ? nil : member
+            releasesOnDisconnect = try reader.bool()
+            timeToLive = .milliseconds(Int(try reader.fixed(UInt32.self)))
+            remaining = .milliseconds(Int(try reader.fixed(UInt32.self)))
+        } catch { return nil }
+    }
+}

@@ -1,0 +1,34 @@
+import HTTPServer
+
+/// What a replica knows about the client of a request that another node has relayed.
+final class RelayOrigin {
+    let id: RelayMessage.ID
+    let handle: RequestHandle
+    let client: ConnectionInfo
+    /// The hold that the request continues.
+    let hold: HoldDescriptor?
+    /// Whether the relaying node has reported that the client disconnected. A closed connection alone proves
+    /// nothing, because the client may outlive the relaying node.
+    var hasClientClosed = false
+
+    init(id: RelayMessage.ID, handle: RequestHandle, client: ConnectionInfo, hold: HoldDescriptor?) {
+        (self.id, self.handle, self.client, self.hold) = (id, handle, client, hold)
+    }
+}
+
+/// The origins of the relayed requests, at most one for each connection slot.
+struct RelayOrigins {
+    private var bySlot: [RelayOrigin?] = []
+
+    subscript(handle: RequestHandle) -> RelayOrigin? {
+        guard handle.slot < bySlot.count, let origin = bySlot[Int(handle.slot)] else { return nil }
+        return origin.handle == handle ? origin : nil
+    }
+
+    subscript(id: RelayMessage.ID) -> RelayOrigin? { bySlot.first { $0?.id == id } ?? nil }
+
+    mutating func insert(_ origin: RelayOrigin) {
+        while bySlot.count <= origin.handle.slot { bySlot.append(nil) }
+        bySlot[Int(origin.handle.slot)] = origin
+    }
+}

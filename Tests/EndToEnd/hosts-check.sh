@@ -1,0 +1,24 @@
+#!/usr/bin/env bash
+# The hosts of docker/hosts.yaml join the cluster that docker/compose.yaml runs, take replicas, and keep them when their
+# containers are recreated.
+# shellcheck source=Tests/EndToEnd/lib.sh
+. "$(dirname "${BASH_SOURCE[0]}")/lib.sh"
+ENGINE=${ENGINE:-docker}
+FILES=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../docker" && pwd)
+P=http://127.0.0.1:7071
+
+compose() { "$ENGINE-compose" -p "${PROJECT:-parley}" -f "$FILES/compose.yaml" -f "$FILES/hosts.yaml" "$@"; }
+is_balanced() { [ "$(get "$P/placement" | jq -c '[.nodes[].replicas, .moves]')" = '[2,2,2,2,2,2,[]]' ]; }
+has_key() { [ "$(curl -s -m 10 "$P/ns/scaled/kv/k")" = v ]; }
+is_healthy() { get "$P/gossip" | jq -e '[.members[] | select(.state == "alive" and .rtt_ms)] | length == 5' >/dev/null; }
+
+command -v "$ENGINE-compose" >/dev/null || { skip "needs $ENGINE-compose"; exit; }
+get -X PUT "$P/ns/scaled" --json '{"shards":4}' >/dev/null
+same "a key is written" 201 "$(status -X PUT "$P/ns/scaled/kv/k" -d v)"
+check "three hosts start" compose up -d --no-deps --no-build --scale host=3 host
+check "and take half of the replicas" within 90 is_balanced
+check "their containers are recreated" compose up -d --no-deps --no-build --force-recreate --scale host=3 host
+check "they return as the same members" within 60 is_healthy
+check "with the same replicas" is_balanced
+check "and the data" within 30 has_key
+compose rm --stop --force -v host >/dev/null

@@ -1,0 +1,86 @@
+import Primitives
+import Testing
+
+@testable import Store
+
+@Suite struct PlacementPlannerTests {
+    private var catalogue = Catalogue(nodes: 6)
+    private var silence: [NodeID: Instant.TimeAmount] = [:]
+    private var failing: Set<NodeID> = []
+
+    init() { for index in 0..<10 { catalogue.create("ns\(index)") } }
+
+    /// Proposes one plan, and returns the reasons of its moves.
+    private mutating func plan() -> [MoveReason] {
+        let state = catalogue.store.keyspace
+        var planner = PlacementPlanner(
+            state, namespaces: state.namespaces(), silence: silence, failing: failing)
+        let moves = planner.plan()
+        for move in moves { #expect(catalogue.run(move) == nil) }
+        return moves.map(\.reason)
+    }
+
+    /// Plans and finishes moves until none is left, and returns their reasons.
+    private mutating func settle() -> Set<MoveReason> {
+        var reasons: Set<MoveReason> = []
+        for _ in 0..<50 {
+            let planned = plan()
+            guard !planned.isEmpty else { return reasons }
+            reasons.formUnion(planned)
+            for group in catalogue.store.keyspace.namespaces() {
+                for _ in 0..<2 { catalogue.settle(group.name) }
+            }
+        }
+        Issue.record("placement does not settle")
+        return reasons
+    }
+
+    private func load(_ node: UInt64) -> Int {
+        catalogue.store.keyspace.namespaces().count { $0.replica(on: NodeID(node)) != nil }
+    }
+
+    @Test mutating func `a dead machine's replicas are rebuilt after the delay`() {
+        silence[NodeID(1)] = .seconds(299)
+        let early = plan()
+        silence[NodeID(1)] = .seconds(300)
+        let reasons = settle()
+        #expect(early.isEmpty && reasons.contains(.repair) && load(1) == 0)
+    }
+
+    @Test mutating func `nothing is rebuilt while a third of the machines are unreachable`() {
+        silence = [NodeID(1): .seconds(3_600), NodeID(4): .seconds(3_600)]
+        let reasons = plan()
+        #expect(reasons.isEmpty)
+    }
+
+    @Test mutating func `a move to a machine that can't start replicas is undone`() {
+        catalogue.add("n7")
+        let reasons = plan()
+        #expect(reasons == [.balance, .balance] && load(7) == 2)
+        failing = [NodeID(7)]
+        _ = settle()
+        #expect(load(7) == 0)
+    }
+
+    @Test mutating func `a move that waits for a dead voter is repaired`() throws {
+        let nodes = catalogue.nodes("ns0")
+        let spare = try #require((1...6).map { "n\($0)" }.first { !nodes.contains($0) })
+        let dead = try #require(catalogue["ns0"]?.replicas.first { $0.nodeName == nodes[0] })
+        catalogue.move("ns0", to: [nodes[0], nodes[1], spare])
+        silence[dead.node] = .seconds(3_600)
+        _ = plan()
+        #expect(!catalogue.nodes("ns0").contains(nodes[0]))
+    }
+
+    @Test mutating func `replicas leave a node that is low on memory, and do not return`() {
+        for number in 1...6 as ClosedRange<UInt64> {
+            var report = NodeReport { ($0.memoryLimit, $0.memoryUsed) = (number == 1 ? 1_000 : 10_000, 950) }
+            report.replicas = catalogue.store.keyspace.namespaces()
+                .filter { $0.replica(on: NodeID(number)) != nil }
+                .map { group in .init { ($0.group, $0.bytes) = (group.group, 180) } }
+            _ = catalogue.run(ReportNode { ($0.node, $0.report) = (NodeID(number), report) })
+        }
+        let reasons = settle()
+        #expect(reasons.contains(.memory) && load(1) == 3)
+    }
+}
