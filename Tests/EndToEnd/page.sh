@@ -42,6 +42,7 @@ sees "the nodes are there" 'all("main tbody tr").length === 3 && all(".diagram .
 sees "and the links, with their round trips" 'all(".diagram .link").length === 3 && text(".diagram .label").includes("ms")'
 sees "it weighs less than 200 kB" 'performance.getEntriesByType("resource").reduce((sum, file) => sum + file.transferSize, 0) < 200000'
 sees "the history has begun" 'all(".steps li").length > 0'
+sees "without namespaces there is no selector and no placement tab" '!document.querySelector("#namespace") && !text("#views").includes("Placement")'
 page do 'click("#ask-all")'
 sees "each node tells its term and revision" 'all("main tbody tr").every((row) => /^\d+$/.test(row.cells[7].textContent) && row.cells[8].textContent > 1)'
 
@@ -140,10 +141,55 @@ make -X POST "$P/leader/transfer?to=n1&wait=5s"
 sees "also the stream" 'text("h1").startsWith("n1 leads") && text(".steps").includes("leadership transferred")'
 quiet "only the network was complained of" 'startswith("network") | not'
 
+# Namespaces. Node 1 has no replica of "shop", so it relays the page's requests.
+choose() { page do "Object.assign(document.querySelector('#$1'), { value: '$2' }).dispatchEvent(new Event('change'))"; }
+namespaces_ready() { get "$P/ns" | jq -e 'all(.items[]; .state == "ready")' >/dev/null; }
+make -X PUT "$P/ns/shop" --json '{"nodes":["n2"]}'
+make -X PUT "$P/ns/orders" --json '{"shards":2,"depth":1}'
+within 20 namespaces_ready
+make -X PUT "$P/ns/shop/kv/cart" --data-binary "$evil"
+for name in a b c d; do make -X PUT "$P/ns/orders/kv/$name/total" -d 1; done
+make "$P/ns/orders/queues/invoices" -d 1
+page go "$P/ui/?ns=default#placement"
+sees "the grid has a column for each shard, and marks the replicas" 'text(".placement .group a") === "orders.0\norders.1\nshop" && all("td.voting").length === 7 && document.querySelector("[title=\"shop on n2: voting\"]")'
+sees "it sends no request into a namespace" '!performance.getEntriesByType("resource").some(({ name }) => /\/ns\/[^/?]+\//.test(name))'
+view keys
+page until 'location.search === "" && document.querySelector("#namespace")'
+choose namespace shop
+sees "the selector switches to a namespace's keys" 'location.search === "?ns=shop" && text(".tree") === "cart"'
+page do 'location.hash = "#keys/cart"'
+sees "whose values stay text" 'text("#value").includes("<script>") && !document.querySelector("main img, main script")'
+choose namespace orders
+sees "the keys of all shards are merged" 'text(".tree") === "a/b/c/d/" && text(".cross-shard").includes("no common revision")'
+make -X PUT "$P/ns/orders/kv/e/total" -d 1
+sees "and follow writes" 'text(".tree").includes("e/") && document.querySelector("#shard")'
+choose shard orders.1
+sees "a single shard has recent changes" 'location.search === "?ns=orders.1" && text("#changes ~ ul").includes("/total")'
+page go "$P/ui/?ns=orders#work"
+sees "lists that need a namespace without shards say so" 'text("#list-queues-part").includes("invoices") && text("#list-tasks-part .cross-shard").includes("without shards")'
+page do 'location.hash = "#placement"'
+page until 'document.querySelector(".placement")'
+# The move can't finish while its target is stopped.
+end KILL 3
+make -X PATCH "$P/ns/shop" --json '{"nodes":["n3"]}'
+sees "a move is shown with its reason" 'document.querySelector("[title=\"shop on n3: joining\"]") && document.querySelector("[title=\"shop on n2: leaving\"]") && text(".moves tbody").includes("request")'
+page size 360
+sees "the grid and the selector fit on a phone" 'document.documentElement.scrollWidth === innerWidth'
+page size 1200
+start 3 --enable-faults
+wait_ready
+page go "$P/ui/?ns=shop#keys"
+page until 'text(".tree") === "cart"'
+make -X DELETE "$P/ns/shop?confirm=shop"
+sees "a deleted namespace's keys disappear" 'text("main .problem").includes("no namespace") && !document.querySelector(".tree")'
+view cluster
+page until 'text("h1").includes("leads")'
+quiet "namespaces cause only the expected errors" 'test("^network.*/ns/(orders/(tasks|jobs|schedules|groups|workers)|shop/)") | not'
+
 # Only what one may see.
 T=$(curl -s -X POST "$P/auth/bootstrap" | jq -r .token)
 A="Authorization: Bearer $T"
-make -H "$A" -X PUT "$P/auth/roles/app" --json '{"grants":[{"resource":"kv:config/*","actions":["read"]}]}'
+make -H "$A" -X PUT "$P/auth/roles/app" --json '{"grants":[{"resource":"kv:config/*","actions":["read"]},{"resource":"orders/queues","actions":["read"]}]}'
 make -H "$A" -X PUT "$P/auth/users/zoe" --json '{"password":"correct horse","roles":["app"]}'
 make -H "$A" -X PUT "$P/auth?enabled=true"
 sees "who is unknown is asked" 'document.querySelector("#signin")'
@@ -154,4 +200,6 @@ view keys/config/db
 sees "and no button for what he may not do" 'text("#value") === "host=mine" && !document.querySelector("#edit")'
 view coordination
 sees "nor lists of what is others'" 'all("main section .empty").length === 5'
+page go "$P/ui/?ns=orders#work"
+sees "a user who may not list namespaces can open one by its URL" 'text("#list-queues-part").includes("invoices") && text("#list-tasks-part").includes("Permission denied") && text("#head b") === "orders" && !document.querySelector("#namespace")'
 quiet "without a request that would be refused"

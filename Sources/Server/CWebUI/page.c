@@ -65,14 +65,23 @@ static const unsigned char messages_js[] = {
 static const unsigned char metrics_js[] = {
 #embed "page/metrics.js"
 };
+static const unsigned char namespaces_js[] = {
+#embed "page/namespaces.js"
+};
 static const unsigned char past_js[] = {
 #embed "page/past.js"
 };
 static const unsigned char picture_js[] = {
 #embed "page/picture.js"
 };
+static const unsigned char placement_js[] = {
+#embed "page/placement.js"
+};
 static const unsigned char plot_js[] = {
 #embed "page/plot.js"
+};
+static const unsigned char scope_js[] = {
+#embed "page/scope.js"
 };
 static const unsigned char steps_js[] = {
 #embed "page/steps.js"
@@ -123,9 +132,12 @@ static const struct parley_page_file files[] = {
     FILE("main.js", main_js),
     FILE("messages.js", messages_js),
     FILE("metrics.js", metrics_js),
+    FILE("namespaces.js", namespaces_js),
     FILE("past.js", past_js),
     FILE("picture.js", picture_js),
+    FILE("placement.js", placement_js),
     FILE("plot.js", plot_js),
+    FILE("scope.js", scope_js),
     FILE("steps.js", steps_js),
     FILE("strip.js", strip_js),
     FILE("table.js", table_js),

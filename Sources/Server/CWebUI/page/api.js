@@ -1,5 +1,7 @@
 // Requests to the node that the page came from, by whoever is signed in.
 
+import { baseURL, isInNamespace, isValidSelection, selected } from "./scope.js";
+
 const tokenName = "parley-token";
 const allowances = new Map();
 
@@ -71,11 +73,14 @@ const soon = () => AbortSignal.timeout(10_000);
 
 /// Sends a request and gives the answer as it is; refusals are thrown.
 export async function send(path, { method = "GET", headers = {}, body, signal = soon() } = {}) {
+    if (isInNamespace(path) && !isValidSelection) {
+        throw new Refusal({ code: "bad_request", detail: `"${selected}" is not a namespace name.` }, 400);
+    }
     const fields = { Accept: "application/json", ...headers };
     if (session.token) fields.Authorization = `Bearer ${session.token}`;
     let response;
     try {
-        response = await fetch(path, {
+        response = await fetch(baseURL(path) + path, {
             method,
             body,
             signal,
@@ -93,7 +98,7 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
     if (response.ok) return response;
     const problem = await response.json().catch(() => ({ detail: `HTTP status ${response.status}.` }));
     if (response.status === 401) session.onunknown(problem);
-    if (response.status === 412) session.least = problem.current_revision;
+    if (response.status === 412 && !isInNamespace(path)) session.least = problem.current_revision;
     // The cluster has begun anew meanwhile.
     if (problem.code === "future_revision") session.least = undefined;
     throw new Refusal(problem, response.status);
@@ -103,7 +108,7 @@ export async function send(path, { method = "GET", headers = {}, body, signal = 
 export async function ask(path, options) {
     const response = await send(path, options);
     const answer = response.status === 204 ? null : await response.json();
-    if (options?.method && answer?.revision) session.least = answer.revision;
+    if (options?.method && answer?.revision && !isInNamespace(path)) session.least = answer.revision;
     return answer;
 }
 
@@ -124,19 +129,25 @@ export function path(base, parameters = {}) {
 }
 
 /// Reads this node's copy, which needs no majority and costs the others nothing.
+/// Reads in a selected namespace are linearizable instead: this node may have no replica of it, and shards
+/// have no common revision for `min_revision`.
 export const look = (base, parameters) =>
-    ask(path(base, { consistency: "stale", min_revision: session.least, ...parameters }));
+    isInNamespace(base)
+        ? ask(path(base, parameters))
+        : ask(path(base, { consistency: "stale", min_revision: session.least, ...parameters }));
 
 /// Whether whoever is signed in may do this, as in may("write", "kv:app/db").
 export async function may(action, resource) {
     if (!session.isForUsers) return true;
     const name = `${action} ${resource}`;
     if (!allowances.has(name)) {
-        const answer = ask(path("/auth/check", { action, resource })).then((answer) => answer.allowed);
+        const prefix = isInNamespace(resource) && isValidSelection ? `/ns/${selected}` : "";
+        const answer = ask(path(`${prefix}/auth/check`, { action, resource })).then(({ allowed }) => allowed);
         allowances.set(name, answer);
         // No answer is not remembered, and a right may be given or taken away meanwhile.
         answer.catch(() => allowances.delete(name));
         setTimeout(() => allowances.delete(name), 30_000);
     }
-    return allowances.get(name).catch(() => false);
+    // If a namespace is missing or unavailable, the read reports that, rather than a missing permission.
+    return allowances.get(name).catch(() => action === "read" && isInNamespace(resource));
 }

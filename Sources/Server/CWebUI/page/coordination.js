@@ -153,4 +153,6 @@ function keyLink(key) {
     return h("a", { href: `#keys/${pathOf(bytes)}` }, readable(bytes));
 }
 
-export default viewOf("Coordination", [locks, elections, semaphores, barriers, leases]);
+export default viewOf("Coordination", [locks, elections, semaphores, barriers, leases], {
+    isNamespaced: true,
+});

@@ -4,10 +4,11 @@ import { look } from "./api.js";
 import { bytesOf, pathOf, readable } from "./bytes.js";
 import { h, show } from "./html.js";
 import { chooseKey, drawKey, loadKey, write } from "./key.js";
-import { loadTree, reveal, tree, treeRevision } from "./tree.js";
+import { isTreeMerged, loadTree, reveal, tree, treeRevision } from "./tree.js";
 import { count, moment } from "./words.js";
 
 export const title = "Keys";
+export const isNamespaced = true;
 
 let place = null;
 let current = "";
@@ -40,6 +41,7 @@ export async function refresh(hasNews) {
 
 async function loadChanges() {
     problem = null;
+    if (isTreeMerged()) return;
     const from = since ?? Math.max(1, treeRevision() - 20);
     try {
         changes = await look("/diff", { from, keys: true, limit: 50 });
@@ -69,6 +71,15 @@ function latest() {
         since = Math.max(1, Number(target.value) || 1);
         refresh(true);
     };
+    if (isTreeMerged()) {
+        return h(
+            "section",
+            { "aria-labelledby": "changes" },
+            h("h2", { id: "changes" }, "Recent changes"),
+            h("p.empty.cross-shard", "Not available: shards have no common revision. Select a single shard."),
+            problem && h("p.problem", { role: "alert" }, problem),
+        );
+    }
     return h(
         "section",
         { "aria-labelledby": "changes" },

@@ -2,9 +2,12 @@
 
 import { look, session } from "./api.js";
 import { h, show } from "./html.js";
+import { baseURL } from "./scope.js";
 import { wideTable } from "./table.js";
 
 const pageLength = 25;
+/// A `cross_shard` error lasts until the namespace is created again, so the request is rarely repeated.
+const crossShardRetry = 30_000;
 
 /// A list of things of one kind.
 ///
@@ -20,11 +23,14 @@ export class List {
         this.opened = new Map();
         this.answer = null;
         this.problem = null;
+        this.crossShard = null;
     }
 
     async load() {
         if (!session.sees(this.kind)) return;
+        if (this.crossShard && Date.now() < this.crossShard.retryAt) return;
         this.problem = null;
+        this.crossShard = null;
         try {
             const cursor = this.cursors.at(-1);
             this.answer = await look(this.path, { ...this.parameters, limit: pageLength, cursor });
@@ -34,6 +40,7 @@ export class List {
         } catch (refusal) {
             if (refusal.status === 401) throw refusal;
             this.problem = refusal.message;
+            if (refusal.code === "cross_shard") this.crossShard = { retryAt: Date.now() + crossShardRetry };
             // The pages of a cursor show one revision, which may be forgotten meanwhile.
             this.cursors = [undefined];
         }
@@ -64,6 +71,7 @@ export class List {
         if (!session.sees(this.kind)) {
             return h("p.empty", `Permission denied: you need read permission on "${this.kind}".`);
         }
+        if (this.crossShard) return h("p.empty.cross-shard", `Not available: ${this.problem}.`);
         if (this.problem) return h("p.problem", { role: "alert" }, this.problem);
         if (!this.answer) return null;
         const { items, next } = this.answer;
@@ -71,7 +79,7 @@ export class List {
             return h(
                 "p.empty",
                 "None yet. To create one: ",
-                h("code", this.hint.replaceAll("$P", location.origin)),
+                h("code", this.hint.replaceAll("$P", baseURL(this.path))),
             );
         }
         return [
@@ -131,7 +139,7 @@ export class List {
 }
 
 /// A view that is made of parts, which are lists or alike: they have `load()` and `draw(redraw)`.
-export function viewOf(title, parts) {
+export function viewOf(title, parts, { isNamespaced = false } = {}) {
     let place = null;
     let loaded = 0;
     const redraw = () =>
@@ -150,6 +158,7 @@ export function viewOf(title, parts) {
     }
     return {
         title,
+        isNamespaced,
         refresh,
         open(main) {
             place = main;

@@ -3,6 +3,8 @@
 import { ask, meet, Refusal, session, tell } from "./api.js";
 import { h, show } from "./html.js";
 import { live, rest, wake } from "./live.js";
+import { namespaceSelector, refreshCatalogue } from "./namespaces.js";
+import { selected } from "./scope.js";
 import { count, span } from "./words.js";
 
 import * as algorithms from "./algorithms.js";
@@ -11,22 +13,28 @@ import coordination from "./coordination.js";
 import * as figures from "./figures.js";
 import * as keys from "./keys.js";
 import messages from "./messages.js";
+import * as placement from "./placement.js";
 import work from "./work.js";
 
-const views = { cluster, keys, coordination, work, messages, algorithms, figures };
+const views = { cluster, placement, keys, coordination, work, messages, algorithms, figures };
 const place = (name) => document.getElementById(name);
 let view = null;
 let opening = 0;
 /// What the node said to a click that could not be done.
 let notice = null;
+/// Why the open view could not be refreshed, while it stays visible because of an unsaved edit.
+let refreshError = null;
 
 /// Whether whoever is signed in may see what a view is made of.
 const isOpenTo = ({ kind }) => !kind || session.sees(kind);
 
+/// Whether a view shows a namespace other than the default one.
+const showsNamespace = (view) => Boolean(selected && view?.isNamespaced);
+
 /// The view that the address names, and what of it.
 function address() {
     const [name, ...rest] = location.hash.slice(1).split("/");
-    const first = isOpenTo(cluster) ? "cluster" : "keys";
+    const first = isOpenTo(cluster) && !selected ? "cluster" : "keys";
     return { name: Object.hasOwn(views, name) ? name : first, rest: rest.join("/") };
 }
 
@@ -38,9 +46,10 @@ async function openView() {
     if (view && view !== next) view.close?.();
     const isSame = view === next;
     view = next;
+    refreshError = null;
     frame();
     place("views").querySelector("[aria-current]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
-    document.title = `${next.title} – Parley`;
+    document.title = `${next.title}${showsNamespace(next) ? ` – ${selected}` : ""} – Parley`;
     const main = place("main");
     if (!isSame) main.replaceChildren();
     if (!isOpenTo(next)) {
@@ -56,20 +65,31 @@ async function openView() {
 
 function complain(refusal) {
     if (refusal.code === undefined) throw refusal;
-    if (place("main").childElementCount === 0) {
-        show(place("main"), h("p.problem", { role: "alert" }, refusal.message));
+    const main = place("main");
+    // A namespace can be deleted or lose its quorum while the cluster is healthy, so the error must replace
+    // its outdated data. An unsaved edit is kept.
+    const isEditing = [...main.querySelectorAll("textarea")].some((area) => area.value !== area.defaultValue);
+    if (main.childElementCount === 0 || (showsNamespace(view) && !isEditing)) {
+        show(main, h("p.problem", { role: "alert" }, refusal.message));
+    } else if (showsNamespace(view)) {
+        refreshError = refusal.message;
+        frame();
     }
 }
 
 live.onbeat = async (hasNews) => {
+    if (live.isAnswered && !place("signin")) await refreshCatalogue(hasNews);
     frame();
     if (!live.isAnswered || !view || place("signin")) return;
     if (place("main").childElementCount === 0 || place("main").querySelector(":scope > .problem"))
         return openView();
+    const turn = opening;
     try {
-        await view.refresh?.(hasNews);
+        // `hasNews` follows only the default namespace's log.
+        await view.refresh?.(hasNews || showsNamespace(view));
+        refreshError = null;
     } catch (refusal) {
-        if (refusal.status !== 401) complain(refusal);
+        if (turn === opening && refusal.status !== 401) complain(refusal);
     }
 };
 
@@ -89,16 +109,20 @@ function frame() {
     show(
         place("head"),
         h("a.brand", { href: "#cluster" }, live.cluster?.name ?? "Parley"),
+        !place("signin") && namespaceSelector(),
         condition(),
-        live.cluster && h("span.figure", `revision ${count(live.cluster.revision)}`),
+        live.cluster &&
+            !showsNamespace(views[name]) &&
+            h("span.figure", `revision ${count(live.cluster.revision)}`),
         session.user &&
             h("span.who", session.user, " ", session.token && h("button", { onclick: signOut }, "Sign out")),
         notice && h("span.problem", { role: "alert" }, notice),
+        refreshError && h("span.problem", { role: "alert" }, `This view is out of date: ${refreshError}`),
     );
     show(
         place("views"),
         Object.entries(views)
-            .filter(([, view]) => isOpenTo(view))
+            .filter(([key, view]) => isOpenTo(view) && (key === name || (view.isListed?.() ?? true)))
             .map(([key, { title }]) =>
                 h("a", { href: `#${key}`, "aria-current": key === name && "page" }, title),
             ),
@@ -122,7 +146,7 @@ function condition() {
         `Unreachable for ${span(Date.now() - live.since)}. `,
         others.length > 0 && [
             "Other nodes: ",
-            others.map(({ name, url }) => [h("a", { href: `${url}/ui/` }, name), " "]),
+            others.map(({ name, url }) => [h("a", { href: `${url}/ui/${location.search}` }, name), " "]),
         ],
     );
 }

@@ -4,6 +4,7 @@ import { ask, look, path, send, session } from "./api.js";
 import { textOf } from "./bytes.js";
 import { h } from "./html.js";
 import { List, viewOf } from "./lists.js";
+import { nodeURL } from "./scope.js";
 import { smallTable } from "./table.js";
 import { count, moment, span } from "./words.js";
 
@@ -154,7 +155,7 @@ const events = part(
             ? h(
                   "p.empty",
                   "None yet. To publish one: ",
-                  h("code", `curl ${location.origin}/events/deploy -d v42`),
+                  h("code", `curl ${nodeURL}/events/deploy -d v42`),
               )
             : smallTable(["Topic", "Body", "From", "Time"], events, (event) => [
                   event.topic,

@@ -3,6 +3,7 @@
 import { look } from "./api.js";
 import { bytesOf, pathOf, readable, bytesOfPath } from "./bytes.js";
 import { h } from "./html.js";
+import { baseURL } from "./scope.js";
 
 const pageLength = 100;
 const mostAtOnce = 2000;
@@ -11,9 +12,13 @@ const mostAtOnce = 2000;
 const branches = new Map();
 const opened = new Set([""]);
 let revision = 1;
+let isMerged = false;
 
 /// The newest revision of which the tree knows.
 export const treeRevision = () => revision;
+
+/// Whether the tree is merged from several shards, which have no common revision.
+export const isTreeMerged = () => isMerged;
 
 /// Opens all branches that lead to a key.
 export function reveal(key) {
@@ -33,7 +38,8 @@ export async function loadTree(hasNews) {
 
 async function load(prefix, limit) {
     const answer = await look(`/kv?prefix=${prefix}&delimiter=/&keys&limit=${limit}`);
-    revision = Math.max(revision, answer.revision);
+    if (prefix === "") isMerged = answer.position !== undefined;
+    revision = Math.max(revision, answer.revision ?? 1);
     const inner = answer.common_prefixes.map((branch) =>
         pathOf(typeof branch === "string" ? bytesOf({ branch }, "branch") : bytesOf(branch, "prefix")),
     );
@@ -78,7 +84,7 @@ export function tree(current, redraw, prefix = "") {
             h(
                 "li",
                 branch.limit >= mostAtOnce
-                    ? `More than ${mostAtOnce}: use curl "${location.origin}/kv?prefix=${prefix}"`
+                    ? `More than ${mostAtOnce}: use curl "${baseURL("/kv")}/kv?prefix=${prefix}"`
                     : h(
                           "button",
                           {

@@ -193,4 +193,4 @@ const workers = new List({
     ],
 });
 
-export default viewOf("Work", [queues, tasks, jobs, schedules, groups, workers]);
+export default viewOf("Work", [queues, tasks, jobs, schedules, groups, workers], { isNamespaced: true });
