@@ -10,6 +10,8 @@ check "members that change" "$parley" simulate --profile members --from 1 --seed
 check "thin lines, little memory, one machine in trouble" "$parley" simulate --profile scarce --from 1 --seeds 100
 check "bootstraps, joins, replacements, lost disks and restores" \
     "$parley" simulate --profile lifecycle --from 1 --seeds 400 --twice
+check "namespaces that move" "$parley" simulate --profile placement --from 1 --seeds 100 --twice
+check "500 machines" "$parley" simulate --profile planner --from 1 --seeds 2
 check "crashes" "$parley" simulate --profile lite --from 1 --seeds 400
 check "every order" "$parley" explore --states 300000
 summary

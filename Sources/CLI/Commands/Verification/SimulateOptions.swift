@@ -18,7 +18,8 @@ package struct SimulateOptions: ParsableArguments {
             Profiles: lite (3 nodes, 15 s, crashes), std (5 nodes, 60 s, all faults), members (membership \
             changes), scarce (low bandwidth, little memory), wide (50 voters), long (5 nodes, 24 h, few \
             faults), lifecycle (bootstraps, joins, replacements, lost disks and restores, so that several \
-            histories meet).
+            histories meet), placement (12 machines whose namespaces move while they fail), planner (500 \
+            machines with 5,000 modelled groups).
 
             Exits with 1 if any run fails. Each failure is reported with the command that reproduces it, \
             its last steps, and a smaller run that fails in the same way.
@@ -54,7 +55,10 @@ package struct SimulateOptions: ParsableArguments {
     package struct Clusters: ParsableArguments {
         @Option(
             help: ArgumentHelp(
-                "The simulation profile: lite, std, members, scarce, wide, long or lifecycle.",
+                """
+                The simulation profile: lite, std, members, scarce, wide, long, lifecycle, placement or \
+                planner.
+                """,
                 valueName: "name"))
         package var profile = ProfileName.std
 
@@ -106,5 +110,5 @@ package struct SimulateOptions: ParsableArguments {
 
 /// The values of `--profile`.
 package enum ProfileName: String, CaseIterable, ExpressibleByArgument {
-    case lite, std, members, scarce, wide, long, lifecycle
+    case lite, std, members, scarce, wide, long, lifecycle, placement, planner
 }

@@ -43,13 +43,13 @@ extension LifecycleSimulation {
         after(drawDowntime()) { if self.network.partition == partition { self.network.partition = 0 } }
     }
 
-    private func crash(_ machine: LifecycleMachine) {
+    private func crash(_ machine: SimulatedMachine) {
         record(.crash, machine)
         stop(machine)
         start(machine, after: drawDowntime())
     }
 
-    func moveDirectoryAside(_ machine: LifecycleMachine) {
+    func moveDirectoryAside(_ machine: SimulatedMachine) {
         stop(machine)
         if machine.directory.stamp.id != nil { machine.oldDirectories.append(machine.directory) }
         machine.directory = SimulatedDataDirectory(seed: random.next())
@@ -57,14 +57,14 @@ extension LifecycleSimulation {
 
     /// Simulates the operator following the repair advice that a node prints when it is out of service or was
     /// removed.
-    func applyRemedy(_ machine: LifecycleMachine) {
+    func applyRemedy(_ machine: SimulatedMachine) {
         record(.remedy, machine)
         moveDirectoryAside(machine)
         start(machine)
     }
 
     /// Replaces a member with a new one, on a spare machine or under the same name.
-    private func replace(_ old: LifecycleMachine) {
+    private func replace(_ old: SimulatedMachine) {
         let new = random.coinFlip() ? old : machines.first { !$0.isInUse } ?? old
         moveDirectoryAside(old)
         old.isInUse = false
@@ -88,7 +88,7 @@ extension LifecycleSimulation {
         }
     }
 
-    private func putBackOldDirectory(_ machine: LifecycleMachine) {
+    private func putBackOldDirectory(_ machine: SimulatedMachine) {
         // Only swap in a directory from a cluster with a different history ID (random identity). If the
         // current directory has no ID yet, both may belong to the same cluster, and the swap would lose votes
         // or acknowledged entries.
@@ -150,7 +150,7 @@ extension LifecycleSimulation {
 
     /// Simulates an operator mistake during a restore: one initial member is skipped, gets a different
     /// backup, or is restored late.
-    private func mishandle(_ machine: LifecycleMachine, inRestoreOf backup: Int) {
+    private func mishandle(_ machine: SimulatedMachine, inRestoreOf backup: Int) {
         switch random.below(3) {
         case 0: keepOldNode(machine)
         case 1 where backups.count > 1:
@@ -163,7 +163,7 @@ extension LifecycleSimulation {
         }
     }
 
-    private func keepOldNode(_ machine: LifecycleMachine) {
+    private func keepOldNode(_ machine: SimulatedMachine) {
         record(.restoreBesideOldNode, machine)
         guard random.coinFlip() else { return }
         stop(machine)
@@ -171,7 +171,7 @@ extension LifecycleSimulation {
     }
 
     /// Runs `parley restore` on one of the initial members, and starts it.
-    func restoreMember(_ machine: LifecycleMachine, from backup: Int) {
+    func restoreMember(_ machine: SimulatedMachine, from backup: Int) {
         moveDirectoryAside(machine)
         backups[backup].wasRestored = true
         var keyspace = backups[backup].keyspace

@@ -21,15 +21,6 @@ extension LifecycleSimulation {
         after(.milliseconds(1_500)) { self.wait(until: self.serviceViolation, then: self.repair) }
     }
 
-    /// Polls `check` until it returns nil. Fails with its last violation after 20 s.
-    private func wait(
-        until check: @escaping () -> Violation?, tries: Int = 80, then next: @escaping () -> Void
-    ) {
-        guard let violation = check() else { return next() }
-        guard tries > 0 else { return fail(violation) }
-        after(.milliseconds(250)) { self.wait(until: check, tries: tries - 1, then: next) }
-    }
-
     /// Returns the process that is running as member `id` at the address that `process` has for that member,
     /// if there is one.
     private func member(_ id: NodeID, of process: NodeProcess) -> NodeProcess? {
@@ -141,7 +132,7 @@ extension LifecycleSimulation {
             return Violation(invariant: "H7", details: "there is no leader")
         }
         let list = leader.node.replica.keyspace.memberList
-        var waiting: LifecycleMachine?
+        var waiting: SimulatedMachine?
         for machine in machines where machine.isInUse || list.member(named: machine.name) != nil {
             guard let process = machine.process else {
                 if !machine.isInUse { start(machine) }

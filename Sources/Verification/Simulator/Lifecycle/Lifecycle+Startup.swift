@@ -1,4 +1,4 @@
-// The startup steps of `parley serve` before its event loop runs, and process termination.
+// The startup steps of `parley serve`, and the setup of a new cluster.
 
 import Consensus
 import NodeCore
@@ -15,14 +15,14 @@ extension LifecycleSimulation {
 
     var founderIDs: [NodeID] { founders.map { NodeID(UInt64($0.index + 1)) } }
 
-    func start(_ machine: LifecycleMachine, after delay: Instant.TimeAmount = .milliseconds(10)) {
+    func start(_ machine: SimulatedMachine, after delay: Instant.TimeAmount = .milliseconds(10)) {
         guard machine.process == nil else { return }
         machine.isInUse = true
         machine.generation += 1
         retryStart(machine, after: delay, admitted: nil)
     }
 
-    private func retryStart(_ machine: LifecycleMachine, after delay: Instant.TimeAmount, admitted: NodeID?) {
+    private func retryStart(_ machine: SimulatedMachine, after delay: Instant.TimeAmount, admitted: NodeID?) {
         let generation = machine.generation
         after(delay) {
             guard machine.generation == generation else { return }
@@ -33,7 +33,7 @@ extension LifecycleSimulation {
 
     /// Makes a node with an empty directory look for a running cluster. `admitted` is the node's id if it has
     /// already joined.
-    private func discover(_ machine: LifecycleMachine, admitted: NodeID?) {
+    private func discover(_ machine: SimulatedMachine, admitted: NodeID?) {
         let reachable = processes.filter {
             network.connects(machine, $0.machine) && $0.isServing
                 && $0.node.replica.keyspace.memberList.version > 0
@@ -59,7 +59,7 @@ extension LifecycleSimulation {
         retryStart(machine, after: random.logUniform(.milliseconds(1), .milliseconds(500)), admitted: nil)
     }
 
-    private func requestAdmission(of machine: LifecycleMachine, at source: NodeProcess) {
+    private func requestAdmission(of machine: SimulatedMachine, at source: NodeProcess) {
         var specs = [MemberSpec { ($0.name, $0.presence, $0.url) = (machine.name, .new, machine.url) }]
         if let old = machine.replaces {
             specs.insert(MemberSpec { ($0.name, $0.presence, $0.role) = (old, .known, .leaver) }, at: 0)
@@ -79,7 +79,7 @@ extension LifecycleSimulation {
 
     /// Writes a state into the machine's empty directory.
     func writeState(
-        _ machine: LifecycleMachine, as id: NodeID, with keyspace: Keyspace, _ members: Configuration,
+        _ machine: SimulatedMachine, as id: NodeID, with keyspace: Keyspace, _ members: Configuration,
         hasVote: Bool
     ) {
         let directory = machine.directory
@@ -98,7 +98,7 @@ extension LifecycleSimulation {
         directory.hasDurableIdentity = keyspace.history != HistoryStamp()
     }
 
-    private func settings(_ machine: LifecycleMachine, _ id: NodeID) -> RestoreSettings {
+    private func settings(_ machine: SimulatedMachine, _ id: NodeID) -> RestoreSettings {
         var settings = RestoreSettings(
             dataDirectory: SimulatedDataDirectory.path, nodeName: machine.name, cluster: Self.cluster,
             voters: founderIDs.contains(id) ? founderIDs : [], options: Raft.Options(id: id))
@@ -108,7 +108,7 @@ extension LifecycleSimulation {
         return settings
     }
 
-    private func launch(_ machine: LifecycleMachine) {
+    private func launch(_ machine: SimulatedMachine) {
         let directory = machine.directory
         let id = directory.owner ?? founderIDs[machine.index]
         var settings = settings(machine, id)
@@ -117,9 +117,10 @@ extension LifecycleSimulation {
         let process: NodeProcess
         do throws(RestoreError) {
             let restored = try restore(settings, disk: directory.disk, seed: random.next(), now: now)
+            let hasMemberList = restored.replica.keyspace.memberList.version > 0
+            let members = hasMemberList ? restored.replica.members.map(\.id) : founderIDs
             process = NodeProcess(
-                on: machine, restored, cluster: Self.cluster, founders: founderIDs,
-                incarnation: random.next(),
+                on: machine, restored, cluster: Self.cluster, members: members, incarnation: random.next(),
                 at: now)
         } catch {
             return fail(Violation(invariant: "V6", details: "\(machine.name) can't start: \(error)"))
@@ -132,23 +133,20 @@ extension LifecycleSimulation {
         turn(process)
     }
 
-    /// Kills the process or cuts the power, and cancels a pending start.
-    func stop(_ machine: LifecycleMachine) {
-        machine.generation += 1
-        guard let process = machine.process else { return }
-        trace("\(process.summary) stops")
-        let losesPower = random.coinFlip()
-        (process.isAlive, machine.process) = (false, nil)
-        process.directory.disk.crash(using: &random, power: losesPower)
-        for (_, held) in process.pendingPeerRequests.sorted(by: { $0.key < $1.key }) {
-            abort(held.call, reached: true)
+    /// Makes a leader propose the setup of a new cluster: first raising the data format level once all
+    /// members are up, then recording the initial members in the member list.
+    func proposeSetup(_ process: NodeProcess) {
+        let operation: Store.Operation
+        if process.node.replica.keyspace.agreedLevel < .newest {
+            guard founders.allSatisfy({ $0.process != nil }) else { return }
+            operation = .coordinate(.agree(.newest))
+        } else if process.node.replica.keyspace.memberList.version == 0 {
+            let members = zip(founderIDs, founders).map { ClusterMember(id: $0, name: $1.name, url: $1.url) }
+            operation = .act(BootstrapMembers { $0.members = members })
+        } else {
+            return process.proposesAt = .never
         }
-        for (_, completion) in process.writes.sorted(by: { $0.key < $1.key }) { completion(nil) }
-        process.forgetRequests()
-        guard !losesPower else { return }
-        for peer in processes
-        where peer.peerMachines[process.id] == machine.index && network.connects(machine, peer.machine) {
-            after(.milliseconds(1), in: peer) { self.deliver(.peerDisconnected(process.id), to: peer) }
-        }
+        process.proposesAt = now + .milliseconds(200)
+        process.node.step(.write(makeWrite(operation, process)), at: now, wall: wall(process.machine))
     }
 }

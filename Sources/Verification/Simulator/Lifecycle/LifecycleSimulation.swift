@@ -1,65 +1,37 @@
-public import Primitives
+import NodeCore
+import Primitives
+import Replication
+import Store
+
+/// A backup file.
+struct LifecycleBackup {
+    let keyspace: Keyspace
+    var wasRestored = false
+}
 
 /// One run of the `lifecycle` profile: five machines go through bootstraps, joins, replacements, lost disks
 /// and restores. Each bootstrap or restore begins a separate log history, so several unrelated Raft logs can
 /// exist at once under one cluster id.
-///
-/// ``Simulation`` can't do this, because its checkers assume a single log.
-public final class LifecycleSimulation {
-    /// The result of a run.
-    public struct Result: Sendable {
-        /// The first invariant that was violated.
-        public let violation: Violation?
-        /// When the run ended.
-        public let at: Instant
-        /// A checksum of the run. Two runs of the same seed have the same checksum.
-        public let hash: TraceHash
-        /// The run's statistics. In this profile, `faults` holds the number of times that each
-        /// ``LifecycleSituation`` occurred.
-        public let statistics: Statistics
-    }
-
-    var random: SeededRandom
-    var now = Instant(nanoseconds: 1_000_000_000)
-    var hash = TraceHash()
-    var statistics = Statistics()
-    var ledger = HistoryLedger()
-    var network = LifecycleNetwork()
+public final class LifecycleSimulation: ProcessSimulation {
     var backups: [LifecycleBackup] = []
     /// If the restore in progress is to be interrupted by a crash, the index of its backup in `backups`.
     var interruptedRestore: Int?
-    var isOver = false
-    /// Whether the operator has stopped causing faults.
-    var isHealed = false
-    /// The offset from true time that all machines' wall clocks share, in milliseconds.
-    var clockError: Int64 = 0
-    var lastToken: UInt64 = 0
 
-    let machines: [LifecycleMachine]
+    let machines: [SimulatedMachine]
     /// The first one or three machines, whose start command bootstraps the cluster.
-    let founders: [LifecycleMachine]
-    /// The log size in bytes that triggers a checkpoint. It is small in some runs, so that followers need
-    /// snapshots.
-    let checkpointLogBytes: Int
-
-    private var queue = EventQueue<() -> Void>()
-    private var violation: Violation?
-    private let tracer: ((String) -> Void)?
+    let founders: [SimulatedMachine]
 
     /// Prepares the run of a seed. `trace` receives a line for each notable step.
     public init(seed: UInt64, trace: ((String) -> Void)? = nil) {
         var random = SeededRandom(seed: seed)
-        machines = (0..<5).map { LifecycleMachine(index: $0, random: &random) }
+        machines = (0..<5).map { SimulatedMachine(index: $0, random: &random) }
         founders = Array(machines.prefix(random.coinFlip() ? 1 : 3))
-        checkpointLogBytes = random.logUniform(1_024...65_536)
-        network.lossPerMillion = random.coinFlip() ? 0 : random.logUniform(1_000...50_000)
-        network.maxDelay = random.logUniform(.milliseconds(1), .milliseconds(60))
-        self.random = random
-        tracer = trace
+        super.init(random: random, trace: trace)
     }
 
-    /// Runs until the cluster has recovered or an invariant is violated.
-    public func run() -> Result {
+    override var processes: [NodeProcess] { machines.compactMap(\.process) }
+
+    override func begin() {
         record(founders.count == 1 ? .bootstrapOfOne : .bootstrapOfThree)
         for machine in founders { start(machine, after: random.duration(.zero, .milliseconds(300))) }
         if founders.count == 1 {
@@ -69,46 +41,46 @@ public final class LifecycleSimulation {
         }
         sendClientRequests()
         after(.seconds(2)) { self.operate(steps: self.random.number(in: 5...11)) }
-        while !isOver, let (time, action) = queue.popFirst() {
-            now = Instant(nanoseconds: time)
-            statistics.events += 1
-            action()
+    }
+
+    override func address(of peer: NodeID, for process: NodeProcess) -> SimulatedMachine? {
+        if let member = process.node.replica.keyspace.memberList.all.first(where: { $0.id == peer }) {
+            return machines.first { $0.url == member.url }
         }
-        // Break the reference cycles: pending actions and requests refer to this object.
-        queue = EventQueue()
-        for machine in machines { machine.process?.forgetRequests() }
-        (statistics.runs, statistics.virtualTime) = (1, now.nanoseconds)
-        return Result(violation: violation, at: now, hash: hash, statistics: statistics)
+        return (process.peerMachines[peer] ?? founderIDs.firstIndex(of: peer)).map { machines[$0] }
     }
 
-    func after(_ delay: Instant.TimeAmount, _ action: @escaping () -> Void) {
-        queue.add(action, at: (now + delay).nanoseconds)
+    override func observe(_ event: Event, in process: NodeProcess) {
+        switch event {
+        case .turn: if process.isLeader, now >= process.proposesAt { proposeSetup(process) }
+        case .applied: break
+        case .voteRegained: record(.voteRegained, process.machine)
+        case .restoreIdentified: interruptRestore(at: process)
+        case .fencingTokenIssued:
+            guard process.stamp.origin != nil else { return }
+            statistics.count(LifecycleSituation.restoredHistoryServes.rawValue)
+        case .serviceChanged:
+            switch process.outOfService {
+            case nil: record(.backInService, process.machine)
+            case .foreignHistory: record(.foreignHistory, process.machine)
+            case .claimedByOtherHistory:
+                if process.directory.marker == nil { record(.claimedByOtherHistory, process.machine) }
+            case .diverged: break
+            }
+        }
     }
 
-    /// Runs an action later, unless the process has ended by then.
-    func after(_ delay: Instant.TimeAmount, in process: NodeProcess, _ action: @escaping () -> Void) {
-        after(delay) { if process.isAlive { action() } }
+    /// Sends a request to a random node, and schedules the next one.
+    private func sendClientRequests() {
+        after(random.duration(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
+        guard let process = random.pick(machines).process ?? processes.first, process.isServing else {
+            return
+        }
+        sendClientRequest(to: process)
     }
 
-    /// The machine's wall clock. Runs begin on 2026-12-01.
-    func wall(_ machine: LifecycleMachine) -> WallTime {
-        WallTime(milliseconds: 1_796_083_200_000 + now.nanoseconds / 1_000_000 + clockError + machine.skew)
-    }
-
-    var processes: [NodeProcess] { machines.compactMap(\.process) }
-
-    func record(_ situation: LifecycleSituation, _ machine: LifecycleMachine? = nil) {
+    func record(_ situation: LifecycleSituation, _ machine: SimulatedMachine? = nil) {
         statistics.count(situation.rawValue)
         trace("\(machine?.name ?? "--") \(situation)")
-    }
-
-    func trace(_ line: @autoclosure () -> String) {
-        tracer?("\(now.nanoseconds / 1_000_000) ms  \(line())")
-    }
-
-    func fail(_ found: Violation?) {
-        guard let found, violation == nil else { return }
-        for process in processes { trace(process.summary) }
-        (violation, isOver) = (found, true)
     }
 }

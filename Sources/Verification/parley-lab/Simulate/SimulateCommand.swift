@@ -21,8 +21,10 @@ struct SimulateCommand: ParsableCommand {
     func run() throws {
         let reduction = try reduction()
         try plant()
-        if clusters.profile == .lifecycle, clusters.nodes != nil || clusters.reduce != nil || failures.marks {
-            throw CommandFailure.usage("--nodes, --reduce and --marks don't apply to the lifecycle profile")
+        if Profile(clusters.profile) == nil, clusters.nodes != nil || clusters.reduce != nil || failures.marks
+        {
+            throw CommandFailure.usage(
+                "--nodes, --reduce and --marks don't apply to the \(clusters.profile.rawValue) profile")
         }
         let trial = SimulateTrial(
             name: clusters.profile, nodes: clusters.nodes, reduction: reduction,
@@ -64,7 +66,7 @@ struct SimulateCommand: ParsableCommand {
 }
 
 extension Profile {
-    /// Converts a profile name. Returns nil for `lifecycle`, which runs on a separate simulation engine.
+    /// Converts a profile name. Returns nil for those that a ``ProcessSimulation`` runs.
     init?(_ name: ProfileName) {
         switch name {
         case .lite: self = .lite
@@ -73,7 +75,7 @@ extension Profile {
         case .scarce: self = .scarce
         case .wide: self = .wide
         case .long: self = .long
-        case .lifecycle: return nil
+        case .lifecycle, .placement, .planner: return nil
         }
     }
 }
@@ -85,11 +87,20 @@ struct SimulateTrial {
     var reduction: Reduction
     var plant: String?
 
-    /// The simulation profile; nil for `lifecycle`, which runs on a separate simulation engine.
+    /// The simulation profile; nil for those that a ``ProcessSimulation`` runs.
     var profile: Profile? { Profile(name) }
 
     func plan(_ seed: UInt64) -> Plan? {
         profile.map { Plan(seed: seed, profile: $0, nodes: nodes, reduction: reduction) }
+    }
+
+    /// Prepares a run of a profile that has no plan.
+    func processSimulation(_ seed: UInt64, trace: ((String) -> Void)? = nil) -> ProcessSimulation {
+        switch name {
+        case .placement: PlacementSimulation(seed: seed, trace: trace)
+        case .planner: PlannerSimulation(seed: seed, trace: trace)
+        default: LifecycleSimulation(seed: seed, trace: trace)
+        }
     }
 
     /// The command-line arguments for this trial.

@@ -237,7 +237,12 @@ struct SimulateMany: ~Copyable {
     /// Returns false if the runs missed a coverage target, a rare situation that enough runs should reach.
     private func meetsCoverage() -> Bool {
         guard let profile = trial.profile else {
-            let missing = LifecycleSituation.missing(in: total)
+            let missing =
+                switch trial.name {
+                case .placement: PlacementSimulation.missingSituations(in: total)
+                case .lifecycle: LifecycleSituation.missing(in: total).map(\.rawValue)
+                default: [String]()
+                }
             for situation in missing {
                 Terminal.line("failed: \(situation) never occurred in \(total.runs) runs")
             }

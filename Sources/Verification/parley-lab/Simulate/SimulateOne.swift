@@ -11,7 +11,7 @@ struct SimulateOne {
 
     /// Runs the seed. Returns false if it fails.
     func run(trace: Bool) throws(CommandFailure) -> Bool {
-        guard let plan = trial.plan(seed) else { return runLifecycle(trace: trace) }
+        guard let plan = trial.plan(seed) else { return runProcesses(trace: trace) }
         for line in plan.description { Terminal.line(line) }
         if trace {
             Terminal.line()
@@ -43,9 +43,9 @@ struct SimulateOne {
         return false
     }
 
-    private func runLifecycle(trace: Bool) -> Bool {
+    private func runProcesses(trace: Bool) -> Bool {
         var lines: [String] = []
-        let result = LifecycleSimulation(seed: seed) { trace ? Terminal.line($0) : lines.append($0) }.run()
+        let result = trial.processSimulation(seed) { trace ? Terminal.line($0) : lines.append($0) }.run()
         if result.violation != nil { for line in lines { Terminal.line(line) } }
         Terminal.line(result.statistics.faults.map { "\($0.kind) \($0.count)" }.joined(separator: ", "))
         Terminal.line("trace hash \(result.hash)")

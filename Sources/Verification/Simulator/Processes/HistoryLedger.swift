@@ -1,7 +1,7 @@
 import Primitives
 import Store
 
-/// The ghost state (facts that only the checker knows) of the `lifecycle` profile, and its safety invariants
+/// The ghost state (facts that only the checker knows) of a ``ProcessSimulation``, and its safety invariants
 /// H1 to H4 and N1 to N3. Each bootstrap or restore of the cluster begins a separate log history, which has
 /// its own random history ID.
 struct HistoryLedger {

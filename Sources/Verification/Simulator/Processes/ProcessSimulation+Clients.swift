@@ -7,15 +7,15 @@ import Primitives
 import Replication
 import Store
 
-extension LifecycleSimulation {
-    /// Sends a request to a random node, and schedules the next one.
-    func sendClientRequests() {
-        after(random.duration(.milliseconds(5), .milliseconds(300))) { self.sendClientRequests() }
-        guard let process = random.pick(machines).process ?? processes.first, process.isServing else {
-            return
-        }
+extension ProcessSimulation {
+    /// Sends a random read or write to a node.
+    func sendClientRequest(to process: NodeProcess) {
         statistics.operations += 1
         guard random.happens(150_000) else { return write(drawOperation(), at: process) { _ in } }
+        read(at: process)
+    }
+
+    func read(at process: NodeProcess) {
         lastToken += 1
         process.reads[lastToken] = ledger.acknowledgedRevision(in: process.stamp)
         deliver(.read(token: lastToken, deadline: now + .seconds(2)), to: process)
@@ -64,9 +64,7 @@ extension LifecycleSimulation {
             statistics.completed += 1
             for (kind, value) in numbers(in: outcome) {
                 fail(ledger.checkNumber(value, kind, in: process.stamp))
-                if kind == .fencingToken, process.stamp.origin != nil {
-                    statistics.count(LifecycleSituation.restoredHistoryServes.rawValue)
-                }
+                if kind == .fencingToken { observe(.fencingTokenIssued, in: process) }
             }
             completion(outcome)
         case .rejected(let token, _, let rejection):

@@ -8,13 +8,13 @@ import Store
 import Wire
 
 /// The links between the machines.
-struct LifecycleNetwork {
+struct MachineNetwork {
     var lossPerMillion = 0
     var maxDelay = Instant.TimeAmount.milliseconds(1)
     /// A bit mask of the machines on one side of the network partition.
     var partition = 0
 
-    func connects(_ a: LifecycleMachine, _ b: LifecycleMachine) -> Bool {
+    func connects(_ a: SimulatedMachine, _ b: SimulatedMachine) -> Bool {
         (partition >> a.index) & 1 == (partition >> b.index) & 1
     }
 }
@@ -31,17 +31,9 @@ struct PeerCall {
     let failed: (Bool) -> Void
 }
 
-extension LifecycleSimulation {
-    /// Returns the machine at which a node expects a peer.
-    func address(of peer: NodeID, for process: NodeProcess) -> LifecycleMachine? {
-        if let member = process.node.replica.keyspace.memberList.all.first(where: { $0.id == peer }) {
-            return machines.first { $0.url == member.url }
-        }
-        return (process.peerMachines[peer] ?? founderIDs.firstIndex(of: peer)).map { machines[$0] }
-    }
-
+extension ProcessSimulation {
     /// Returns the delay of a packet, or nil if it is lost.
-    private func delay(from a: LifecycleMachine, to b: LifecycleMachine) -> Instant.TimeAmount? {
+    private func delay(from a: SimulatedMachine, to b: SimulatedMachine) -> Instant.TimeAmount? {
         guard network.connects(a, b), !random.happens(network.lossPerMillion) else { return nil }
         let isLate = random.happens(network.lossPerMillion)
         return random.logUniform(.microseconds(100), isLate ? .milliseconds(900) : network.maxDelay)

@@ -7,7 +7,7 @@ import Replication
 import Store
 import WAL
 
-extension LifecycleSimulation {
+extension ProcessSimulation {
     func deliver(_ event: NodeEvent, to process: NodeProcess) {
         process.node.step(event, at: now, wall: wall(process.machine))
         turn(process)
@@ -16,7 +16,7 @@ extension LifecycleSimulation {
     func turn(_ process: NodeProcess) {
         let wall = wall(process.machine)
         if !process.voteEligibility.isSettled { advanceVoteEligibility(process, wall) }
-        if process.isLeader, now >= process.proposesAt { proposeSetup(process) }
+        observe(.turn, in: process)
         if process.node.deadline <= now { process.node.step(.timeout, at: now, wall: wall) }
         var effects: [NodeEffect] = []
         process.node.endTurn(at: now, wall: wall, into: &effects)
@@ -50,24 +50,7 @@ extension LifecycleSimulation {
         let event = process.voteEligibility.progress(
             &process.node, at: now, wall: wall, directory: SimulatedDataDirectory.path,
             on: process.directory.disk)
-        if event == .rejoined { record(.voteRegained, process.machine) }
-    }
-
-    /// Makes a leader propose the setup of a new cluster: first raising the data format level once all
-    /// members are up, then recording the initial members in the member list.
-    private func proposeSetup(_ process: NodeProcess) {
-        let operation: Store.Operation
-        if process.node.replica.keyspace.agreedLevel < .newest {
-            guard founders.allSatisfy({ $0.process != nil }) else { return }
-            operation = .coordinate(.agree(.newest))
-        } else if process.node.replica.keyspace.memberList.version == 0 {
-            let members = zip(founderIDs, founders).map { ClusterMember(id: $0, name: $1.name, url: $1.url) }
-            operation = .act(BootstrapMembers { $0.members = members })
-        } else {
-            return process.proposesAt = .never
-        }
-        process.proposesAt = now + .milliseconds(200)
-        process.node.step(.write(makeWrite(operation, process)), at: now, wall: wall(process.machine))
+        if event == .rejoined { observe(.voteRegained, in: process) }
     }
 
     private func perform(_ effect: NodeEffect, _ process: NodeProcess) {
@@ -117,7 +100,7 @@ extension LifecycleSimulation {
         }
         for case .persist(let persist) in commands where process.stamp.isPendingRestore {
             if persist.entries.contains(where: { $0.proposedIdentity != nil }) {
-                interruptRestore(at: process)
+                observe(.restoreIdentified, in: process)
             }
         }
         for report in reports { process.node.step(.log(report), at: now, wall: wall(process.machine)) }
@@ -175,6 +158,7 @@ extension LifecycleSimulation {
             ledger.checkState(
                 stamp, at: index, digest: digest, command: command, earlier: directory.stamp,
                 of: process.machine.name))
+        observe(.applied, in: process)
         if directory.stamp.id == nil, stamp != directory.stamp {
             directory.stamp = stamp
             trace("\(process.summary) now has a history id")
@@ -186,12 +170,10 @@ extension LifecycleSimulation {
 
     private func recordServiceChange(of process: NodeProcess) {
         process.outOfService = process.node.outOfService
+        observe(.serviceChanged, in: process)
         switch process.outOfService {
-        case nil: record(.backInService, process.machine)
-        case .foreignHistory: record(.foreignHistory, process.machine)
-        case .claimedByOtherHistory:
-            if process.directory.marker == nil { record(.claimedByOtherHistory, process.machine) }
-            process.directory.marker = process.outOfService
+        case nil, .foreignHistory: break
+        case .claimedByOtherHistory: process.directory.marker = process.outOfService
         case .diverged:
             guard !process.isCorrupted else { return }
             fail(

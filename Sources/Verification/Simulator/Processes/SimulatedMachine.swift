@@ -5,8 +5,8 @@ import Replication
 import Store
 import WAL
 
-/// A host with a fixed name, address and start command.
-final class LifecycleMachine {
+/// The place where one node runs, with a fixed name, address and start command.
+final class SimulatedMachine {
     let index: Int
     let name: String
     let url: String
@@ -62,15 +62,9 @@ final class SimulatedDataDirectory {
     var isAnonymous: Bool { hasDurableEntries && !hasDurableIdentity }
 }
 
-/// A backup file.
-struct LifecycleBackup {
-    let keyspace: Keyspace
-    var wasRestored = false
-}
-
-/// A running `parley serve`.
+/// A running node: a `parley serve`, or one of its namespace replicas.
 final class NodeProcess {
-    unowned let machine: LifecycleMachine
+    unowned let machine: SimulatedMachine
     let directory: SimulatedDataDirectory
     let id: NodeID
     var node: Node
@@ -86,6 +80,7 @@ final class NodeProcess {
     /// The earliest time at which the node may next propose a setup write: raising the data format level, or
     /// recording the initial members.
     var proposesAt = Instant.zero
+    var reconciler = ReplicaSetReconciler()
     /// The machine of each peer that has contacted this node.
     var peerMachines: [NodeID: Int] = [:]
     /// Peer requests that await their response.
@@ -100,12 +95,11 @@ final class NodeProcess {
     var outOfService: OutOfService?
 
     init(
-        on machine: LifecycleMachine, _ restored: consuming Restored<SimulatedDisk>, cluster: ClusterID,
-        founders: [NodeID], incarnation: UInt64, at now: Instant
+        on machine: SimulatedMachine, _ restored: consuming Restored<SimulatedDisk>, cluster: ClusterID,
+        members: [NodeID], incarnation: UInt64, at now: Instant
     ) {
         let replica = restored.replica
         let ownID = replica.raft.id
-        let members = replica.keyspace.memberList.version > 0 ? replica.members.map(\.id) : founders
         let peers = members.filter { $0 != ownID }
         self.machine = machine
         directory = machine.directory
