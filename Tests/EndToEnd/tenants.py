@@ -35,7 +35,7 @@ NEUTRAL_PARAMETERS = [
     "must_exist", "name", "node", "on_disconnect", "on_expire", "only", "op", "or", "order", "ordering", "owner",
     "parties", "partition", "partitions", "permits", "pretty", "prev", "priority", "redirect", "resource", "rev",
     "revision", "revocation", "scope", "since", "snapshot", "sort", "state", "strategy", "timeout", "to", "ttl",
-    "confirm", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
+    "confirm", "ns", "uncertainty", "value", "verbose", "visibility", "wait", "watch",
 ]
 VOLATILE = {"remaining_ms", "revision", "oldest_age_ms", "infection_ms"}
 
