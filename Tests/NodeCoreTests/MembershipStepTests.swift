@@ -35,13 +35,14 @@ import Testing
     /// Returns the leader's next step if the `ready` peers have caught up.
     private func step(
         to list: ClusterMembers, from configuration: Configuration, ready: [NodeID], silent: [NodeID] = [],
-        leader: Int = 1
+        probed: [NodeID] = [], leader: Int = 1
     ) -> MembershipStep {
         let peers = configuration.members.filter { $0 != NodeID(UInt64(leader)) }.map { node in
             let match = LogIndex(ready.contains(node) ? 10_000 : 100)
             return PeerView(
-                id: node, isLearner: false, match: match, next: match.next, state: .replicate,
-                appendsInFlight: 0, lastContact: .zero, confirmsRounds: !silent.contains(node))
+                id: node, isLearner: false, match: match, next: match.next,
+                state: probed.contains(node) ? .probe : .replicate, appendsInFlight: 0, lastContact: .zero,
+                confirmsRounds: !silent.contains(node))
         }
         return .next(
             to: list, from: configuration, localID: NodeID(UInt64(leader)), commit: LogIndex(10_000), peers
@@ -60,6 +61,13 @@ import Testing
         let four = Configuration(voters: nodes(1, 2, 3, 4))
         #expect(step(to: list, from: joint, ready: nodes(2, 3, 4)) == .propose(four))
         #expect(step(to: list, from: four, ready: nodes(2, 3, 4)) == .done)
+    }
+
+    @Test func `a learner that is being probed is promoted if it has all committed entries`() throws {
+        let list = try list([come(4)])
+        let learning = Configuration(voters: three.voters, learners: nodes(4))
+        let joint = Configuration(voters: nodes(1, 2, 3, 4), outgoing: three.voters)
+        #expect(step(to: list, from: learning, ready: nodes(2, 3, 4), probed: nodes(4)) == .propose(joint))
     }
 
     @Test func `a leader that is being removed transfers leadership first`() throws {

@@ -37,7 +37,9 @@ extension MembershipStep {
         // Find the peers that are reachable and caught up. Exclude a peer that abstains after losing its
         // disk, because it can't help commit anything.
         let ready = peers.filter { peer in
-            isReachable(peer) && peer.confirmsRounds && peer.state == .replicate && peer.match + lag >= commit
+            // After a failed request, a peer is probed until the next entry, which an idle group never gets.
+            isReachable(peer) && peer.confirmsRounds
+                && peer.match + (peer.state == .replicate ? lag : 0) >= commit
         }.map(\.id)
         // If the next configuration would end this node's leadership, transfer leadership first and let the
         // new leader propose it.
