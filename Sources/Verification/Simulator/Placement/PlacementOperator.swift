@@ -142,6 +142,13 @@ final class PlacementOperator {
         guard !hasLostData else { return }
         (hasLostData, host.isDead) = (true, simulation.random.coinFlip())
         record(host.isDead ? "death" : "lostDisk", host.name)
+        // A founder with an empty log does not vote, so such a group may now lack a quorum.
+        let empty = members.filter { $0 !== host }.flatMap(\.slots).filter {
+            $0.replica.rawValue <= 3 && !$0.machine.directory.hasDurableEntries
+        }
+        for slot in host.slots where slot.machine.directory.hasDurableEntries {
+            if empty.contains(where: { $0.group == slot.group }) { lostGroups.insert(slot.group) }
+        }
         crash(host)
         host.erase()
     }
