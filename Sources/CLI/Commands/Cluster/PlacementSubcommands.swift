@@ -14,7 +14,7 @@ struct PlacementSubcommand: ParsableCommand {
               parley placement set --pause
 
             The leader moves replicas to repair, drain, spread and balance them. This command shows each \
-            node's zone and replicas, and the moves under way with their reasons.
+            node's zone and replicas, and the moves in flight with their reasons.
             """,
         subcommands: [Show.self, Change.self], defaultSubcommand: Show.self)
 

@@ -59,7 +59,7 @@ final class RelayCall {
 
     /// Sends the request. The handler may be called before this returns.
     func start(_ handler: @escaping (Event) -> Void) {
-        // A hold that is under way must not be lost to other clients' requests.
+        // An existing hold must not be lost to other clients' requests.
         guard content.hold != nil || client.hasRoom(forLongLived: isLongLived) else {
             return handler(
                 .failed(Problem(.overloaded, "this node relays \(client.callCount) requests already")))

@@ -2,10 +2,10 @@ package import Primitives
 
 /// Decides which replicas to move next. It runs on the root group's leader, and does no I/O.
 ///
-/// The priorities are repair, drain, distinct zones, memory and replica counts. Moves under way count as
+/// The priorities are repair, drain, distinct zones, memory and replica counts. Moves in flight count as
 /// finished, and no rule undoes the move of another, so placement settles.
 package struct PlacementPlanner {
-    /// The limits on moves under way. A group has at most one.
+    /// The limits on moves in flight. A group has at most one.
     package static let maxMovesPerNode = 2, maxMoves = 8
     /// How long a move waits for an unreachable target before another node is chosen.
     package static let targetTimeout = Instant.TimeAmount.seconds(30)

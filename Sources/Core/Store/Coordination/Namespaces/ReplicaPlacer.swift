@@ -14,7 +14,7 @@ struct ReplicaPlacer {
         /// A number for each prefix of the node's zone. Nodes in the same failure domain have equal numbers.
         var domains: [Int] = []
         var isDraining = false, isReachable = true
-        /// The number of replicas and the memory in use, once all moves under way have finished.
+        /// The number of replicas and the memory in use, once all moves in flight have finished.
         var load = 0, memoryUsed = 0
         /// 0 if the node has not reported its memory.
         var memoryLimit = 0
