@@ -13,6 +13,8 @@ package struct NamespaceStats: DiagnosticCheck {
     package var joining: [String] = [], changeDuration = Instant.TimeAmount.zero
     /// Whether this node's replica is a voter and has been without a leader for several seconds.
     package var hasNoLeader = false
+    /// Why this node's replica, which should be a voter, has had no vote for several seconds.
+    package var missingVote: String?
     /// Why this node's replica does not work, and its data directory.
     package var localFailure: (reason: String, directory: String)?
 
@@ -21,7 +23,8 @@ package struct NamespaceStats: DiagnosticCheck {
     }
 
     package func findings(by reporter: ReportingNode) -> [Finding] {
-        [quorumFinding(reporter), changeFinding(reporter), localFinding(reporter)].compactMap(\.self)
+        [quorumFinding(reporter), changeFinding(reporter), localFinding(reporter), voteFinding(reporter)]
+            .compactMap(\.self)
     }
 
     private var evidence: [Evidence] { [Evidence("namespace", name)] }
@@ -55,6 +58,17 @@ package struct NamespaceStats: DiagnosticCheck {
             .namespaceDegraded, .warning, detail, evidence, effect: "It tolerates fewer failures.",
             next: "parley members remove \(unreachable[0])  # if it is gone for good; this moves its replicas"
         )
+    }
+
+    /// A leader stays in office while its followers respond, even if none of them may vote.
+    private func voteFinding(_ reporter: ReportingNode) -> Finding? {
+        guard let missingVote, unreachable.isEmpty else { return nil }
+        return Finding(
+            .namespaceDegraded, .warning,
+            "The replica of the namespace \(name) on \(reporter.node) has no vote: \(missingVote).",
+            on: [reporter.node], evidence,
+            effect: "While this holds for half of its replicas or more, the namespace accepts no writes.",
+            next: "curl '\(reporter.url)/ns/\(name)/readyz?verbose'")
     }
 
     private func changeFinding(_ reporter: ReportingNode) -> Finding? {

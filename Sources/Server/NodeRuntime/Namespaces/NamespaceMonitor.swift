@@ -91,6 +91,11 @@ final class NamespaceMonitor: EnvironmentAccess {
         if let replica = host.replica(of: namespace.group) {
             reason = failure(of: replica)
             stats.hasNoLeader = isLeaderless(replica) && replica.acceptsClients && namespace.isReady
+            if namespace.isReady, stats.voters.contains(configuration.name),
+                now - replica.environment.startedAt > Self.leaderTimeout * 2
+            {
+                stats.missingVote = replica.core.missingVote
+            }
             // Gossip is slow to notice failures after a restart, but each election attempt tests the links.
             let silent = stats.hasNoLeader ? replica.components.services.quorum.unreachableMembers : []
             stats.unreachable = namespace.voters.filter { !live.contains($0.node) || silent.contains($0.id) }

@@ -54,7 +54,11 @@ struct NamespaceResponder {
     /// Counts a request that reaches its replicas through the relay, and rejects it if it exceeds a rate
     /// limit.
     func isWithinLimits(_ request: Request, of user: String?, on handle: RequestHandle) -> Bool {
-        services.rateLimits.admitRelayed(request, by: user, handle)
+        // The audit log records a rejection only for a request in flight.
+        begin(request, on: handle)
+        if let user { services.inFlight.record(Principal(user: user), on: handle) }
+        defer { _ = services.inFlight.end(handle) }
+        return services.rateLimits.admitRelayed(request, by: user, handle)
     }
 
     /// Calls `proceed` with the user if the client is a known one or need not be, and rejects the request
@@ -99,11 +103,15 @@ struct NamespaceResponder {
     }
 
     func send(_ response: Response, to request: Request, on handle: RequestHandle) {
+        begin(request, on: handle)
+        services.responder.send(handle, response)
+    }
+
+    private func begin(_ request: Request, on handle: RequestHandle) {
         let connection = services.transport.connectionInfo(of: handle)
         services.inFlight.begin(
             InFlightRequest(
                 audited: AuditedRequest(request), connectionInfo: connection, startedAt: root.now), on: handle
         )
-        services.responder.send(handle, response)
     }
 }
