@@ -41,6 +41,8 @@ public struct FormatLevel: Hashable, Comparable, Sendable, CustomStringConvertib
     public static let owners = FormatLevel(3)
     /// Adds namespaces, and grants that name one.
     public static let namespaces = FormatLevel(3)
+    /// Adds the operations behind the etcd API, and grants on key ranges.
+    public static let etcdAPI = FormatLevel(3)
     /// The highest level that this build reads.
     public static let newest = FormatLevel(3)
 

@@ -10,7 +10,8 @@ extension Replica {
         var index = keyspace.appliedIndex.next
         while let entry = cache[index] {
             if entry.kind == .command, let command = try? Command(decoding: entry.payload),
-                case .coordinate(.act(let action)) = command.operation, action.value is any AccessAction
+                case .coordinate(.act(let action)) = command.operation,
+                action.value is any AccessAction || action.value is EditAccess
             {
                 return true
             }

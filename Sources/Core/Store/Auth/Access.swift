@@ -132,7 +132,8 @@ public struct Access: Sendable {
     /// In a namespace, the ``version`` of the root group's state that was copied last; nil if none was.
     var mirroredVersion: UInt64?
 
-    /// Whether the first user has been created. From then on, at least one user is an administrator.
+    /// Whether the first user has been created. From then on, at least one user is an administrator, unless
+    /// ``EditAccess`` created the users and authentication is disabled.
     public var isBootstrapped: Bool { !users.isEmpty }
 
     /// Returns whether `name` is a valid user or role name: 1 to 64 letters, digits and `-_.@`.
@@ -173,7 +174,7 @@ public struct Access: Sendable {
     }
 
     /// Whether some administrator has a password or an unrestricted token that never expires.
-    var hasPermanentAdministrator: Bool {
+    package var hasPermanentAdministrator: Bool {
         users.values.contains { user in
             user.isAdministrator
                 && (user.password != nil

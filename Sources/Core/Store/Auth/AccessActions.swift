@@ -306,7 +306,7 @@ extension Rejection {
 }
 
 extension Keyspace {
-    fileprivate mutating func setUser(_ name: String, _ change: (inout AccessUser) -> Void) {
+    mutating func setUser(_ name: String, _ change: (inout AccessUser) -> Void) {
         var user = access.users[name] ?? AccessUser()
         if user.name.isEmpty { (user.name, user.createdAt) = (name, lastTime) }
         let old = user.password

@@ -103,7 +103,9 @@ public struct Grant: Sendable, Hashable {
     public let isDenial: Bool
 
     /// The range of resource names that the grant matches.
-    let names: KeyRange
+    package private(set) var names: KeyRange
+    /// Whether `names` is an arbitrary range that starts at `name`.
+    private var isRange = false
     /// The granted permissions plus those that they imply. Unused for a denial.
     private let withImplied: PermissionSet
 
@@ -116,6 +118,12 @@ public struct Grant: Sendable, Hashable {
         (self.isPrefix, self.isDenial) = (isPrefix, isDenial)
         names = isPrefix ? .prefix(name) : .only(name)
         withImplied = permissions.withImplied
+    }
+
+    /// Grants permissions on a range of keys.
+    package init(_ permissions: PermissionSet, toKeys range: KeyRange) {
+        self.init(permissions, to: .kv, name: range.start, isPrefix: range == .prefix(range.start))
+        (isRange, names) = (names != range, range)
     }
 
     /// All permissions on all resources.
@@ -153,10 +161,14 @@ public struct Grant: Sendable, Hashable {
         self.init(permissions, to: kind, name: name, isPrefix: isPrefix, isDenial: isDenial)
     }
 
-    /// The resource pattern, such as `kv:app/*`.
+    /// The resource pattern, such as `kv:app/*`. A range is shown as `kv:[a, m)`.
     public var resource: String {
         let prefix = namespace.map { "\($0)/" } ?? ""
         guard let kind else { return prefix + "*" }
+        if isRange {
+            let bounds = [name, names.end ?? []].map { String(decoding: $0, as: UTF8.self) }
+            return "\(prefix)\(kind.word):[\(bounds[0]), \(bounds[1]))"
+        }
         if isPrefix, name.isEmpty { return prefix + kind.word }
         return "\(prefix)\(kind.word):\(String(decoding: name, as: UTF8.self))\(isPrefix ? "*" : "")"
     }
@@ -181,6 +193,7 @@ public struct Grant: Sendable, Hashable {
 
     /// Returns whether the grant matches this resource name.
     func matches(_ name: UnsafeRawBufferPointer) -> Bool {
+        if isRange { return unsafe names.contains(name) }
         guard isPrefix ? name.count >= self.name.count : name.count == self.name.count else { return false }
         return unsafe name.starts(with: self.name)
     }
@@ -189,9 +202,12 @@ public struct Grant: Sendable, Hashable {
 extension Grant: BinaryCodable {
     /// Precedes the name of a namespace. Other grants begin with 0 or 1, which says whether a kind follows.
     private static let namespaceTag: UInt8 = 2
+    /// Precedes a range of keys and the permissions on it.
+    private static let rangeTag: UInt8 = 3
 
     package func encode(into writer: inout ByteWriter) {
         if let namespace { writer.tagged(Self.namespaceTag, namespace) }
+        guard !isRange else { return writer.tagged(Self.rangeTag, names, permissions.rawValue) }
         writer.values(kind, name, isPrefix, permissions.rawValue, isDenial)
     }
 
@@ -199,6 +215,12 @@ extension Grant: BinaryCodable {
         var tag = try reader.byte()
         let namespace: String? = tag == Self.namespaceTag ? try reader.string() : nil
         if namespace != nil { tag = try reader.byte() }
+        guard tag != Self.rangeTag else {
+            let range = try KeyRange(reading: &reader)
+            self.init(PermissionSet(rawValue: try reader.byte()), toKeys: range)
+            self.namespace = namespace
+            return
+        }
         guard tag <= 1 else { throw .malformed }
         let kind: ResourceKind? = tag == 1 ? try ResourceKind(reading: &reader) : nil
         let name: [UInt8] = try reader.next()

@@ -188,6 +188,7 @@ struct CheckpointContents: Sendable {
         keyspace.history = stamp
         keyspace.access = access
         keyspace.agreedLevel = level
+        keyspace.keepsCompactRevision = keyspace.coordination.contains(RowKey(.keepsCompactRevision))
         guard keyspace.recountQuotas() else { return nil }
         guard var changes = unsafe joinChanges(&keyspace) else { return nil }
         unsafe changes.sort { a, b in

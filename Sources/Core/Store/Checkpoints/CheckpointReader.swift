@@ -10,11 +10,17 @@ public struct CheckpointReader: Sendable {
     /// The number of bytes in complete, verified blocks.
     public private(set) var verifiedBytes = 0
 
+    private static let trailingBytes = "unexpected bytes after the checkpoint's footer"
+
     private let limits: Limits
     private var buffer: [UInt8] = []
     private var chain = CheckpointChain()
     private var contents = CheckpointContents()
     private var lastKind: CheckpointFormat.Kind?
+
+    /// Whether the file may end as `etcdctl snapshot save` writes it: with zeros up to a multiple of 512
+    /// bytes, and a SHA-256 digest. The digest is not checked, because the blocks have their own checksums.
+    package var allowsEtcdTrailer = false
 
     /// Creates a reader. `limits` must equal the store limits that the Raft group's other replicas use.
     public init(limits: Limits = Limits()) { self.limits = limits }
@@ -30,6 +36,7 @@ public struct CheckpointReader: Sendable {
             position = magic.count
         }
         while buffer.count - position >= CheckpointFormat.frameSize {
+            if lastKind == .footer, allowsEtcdTrailer, buffer.count - position < 512 + 32 { break }
             guard let consumed = try readBlock(at: position) else { break }
             position += consumed
         }
@@ -43,6 +50,12 @@ public struct CheckpointReader: Sendable {
 
     /// Checks that the file is complete and returns the restored state. Call it only once.
     public mutating func finish() throws(CheckpointError) -> Keyspace {
+        if lastKind == .footer, allowsEtcdTrailer, !buffer.isEmpty {
+            guard buffer.count >= 32, (verifiedBytes + buffer.count) % 512 == 32,
+                buffer.dropLast(32).allSatisfy({ $0 == 0 })
+            else { throw .corrupt(offset: verifiedBytes, reason: Self.trailingBytes) }
+            buffer = []
+        }
         guard lastKind == .footer, buffer.isEmpty, let header else { throw .truncated }
         guard let keyspace = contents.keyspace(header, limits) else {
             throw .corrupt(
@@ -56,7 +69,7 @@ public struct CheckpointReader: Sendable {
     private mutating func readBlock(at position: Int) throws(CheckpointError) -> Int? {
         let offset = verifiedBytes == 0 ? position : verifiedBytes
         if lastKind == .footer {
-            throw .corrupt(offset: offset, reason: "unexpected bytes after the checkpoint's footer")
+            throw .corrupt(offset: offset, reason: Self.trailingBytes)
         }
         let whole = buffer  // A cheap copy-on-write copy, so that the closure may mutate `self`.
         let result: Result<Int?, CheckpointError> = unsafe whole.withUnsafeBytes { bytes in

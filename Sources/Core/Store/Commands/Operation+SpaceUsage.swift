@@ -42,7 +42,7 @@ extension CoordinationCommand {
         switch self {
         case .timers, .abandon, .history, .cancel, .agree: false
         case .announce: true
-        case .act(let action): type(of: action.value).consumesSpace
+        case .act(let action): action.value.consumesSpace
         }
     }
 }

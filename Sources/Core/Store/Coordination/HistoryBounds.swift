@@ -46,6 +46,16 @@ public struct HistoryCommand: Sendable, Equatable {
     /// Creates an empty update.
     public init() {}
 
+    /// Keeps as much history as the limits allow, for clients that compact it themselves.
+    package static var keepingAll: HistoryCommand {
+        var command = HistoryCommand()
+        (command.maximumAge, command.maximumBytes) = (
+            HistoryBounds.ages.upperBound, HistoryBounds.bytes.upperBound
+        )
+        command.maximumRevisions = HistoryBounds.revisions.upperBound
+        return command
+    }
+
     /// Whether the update sets no field.
     public var isEmpty: Bool { self == HistoryCommand() }
 }
@@ -105,6 +115,9 @@ extension Keyspace {
         historyBounds = bounds
         return .coordinated(.historyBounds(bounds))
     }
+
+    /// Whether the retention limits were set, and are no longer the defaults.
+    package var hasCustomHistoryBounds: Bool { coordination.contains(RowKey(.historyBounds)) }
 
     /// The number of key changes in the retained revision history.
     public var changeCount: Int { events.count + backlog.count }

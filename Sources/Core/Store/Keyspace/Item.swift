@@ -78,6 +78,14 @@ public struct KeyRange: Sendable, Hashable {
     /// The range that contains only `key`.
     public static func only(_ key: [UInt8]) -> KeyRange { KeyRange(start: key, end: key + [0]) }
 
+    /// The range's key if it contains exactly one, and otherwise nil.
+    public var onlyKey: [UInt8]? {
+        guard let end, end.count == start.count + 1, end.last == 0, end.starts(with: start) else {
+            return nil
+        }
+        return start
+    }
+
     /// Whether no key can be in the range.
     public var isEmpty: Bool {
         guard let end else { return false }

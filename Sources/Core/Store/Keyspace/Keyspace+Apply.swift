@@ -274,11 +274,11 @@ extension Keyspace {
     }
 
     private mutating func compact(_ target: Revision) -> Outcome {
-        guard target > compactRevision else {
+        guard target >= firstRetainedRevision else {
             return .rejected(.compacted(compact: compactRevision, current: revision))
         }
         guard target <= revision else { return .rejected(.futureRevision(current: revision)) }
-        compactRevision = target
+        setCompactRevision(target)
         return .compacted(target)
     }
 

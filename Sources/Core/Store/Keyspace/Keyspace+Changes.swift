@@ -7,7 +7,7 @@ extension Keyspace {
     /// Returns the indices of all changes from `revision` on, ordered by revision and key. The range is empty
     /// for a future revision. Fails if any of the changes were compacted.
     public func changeIndices(from revision: Revision) -> Result<Range<Int>, ReadError> {
-        guard revision > compactRevision else {
+        guard revision >= firstRetainedRevision else {
             return .failure(.compacted(compact: compactRevision, current: self.revision))
         }
         if let withCompleteHistory { return withCompleteHistory.changeIndices(from: revision) }

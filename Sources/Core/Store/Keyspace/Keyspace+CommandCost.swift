@@ -14,6 +14,9 @@ extension Keyspace {
         case .coordinate(.act(let action)) where action.value is PutQuota:
             // Setting a quota scans all keys under the prefix.
             countKeys(.prefix(Array((action.value as? PutQuota)?.quota.prefix.utf8 ?? "".utf8))) > limit
+        case .coordinate(.act(let action)) where action.value is ApplyRangeTransaction:
+            (action.value as? ApplyRangeTransaction).map { countKeys($0.transaction, upTo: limit) } ?? 0
+                > limit
         case .coordinate(let command): mayEndLeases(command) && coordination.count(RowKey(.leasedKey)) > limit
         // The cost of these operations is bounded by the size of the command.
         default: false
@@ -36,6 +39,14 @@ extension Keyspace {
             case .transaction(let nested): count += countKeys(nested)
             case .put, .delete, .increment, .get, .list, .enqueue, .acknowledge, .leasedPut: break
             }
+        }
+        return count
+    }
+
+    private func countKeys(_ transaction: RangeTransaction, upTo limit: Int) -> Int {
+        var count = 0
+        transaction.forEachStep { step in
+            if case .delete(let range, _) = step { count += countKeys(in: range, upTo: limit) }
         }
         return count
     }

@@ -7,16 +7,36 @@ extension Keyspace {
     /// Frees some expired key versions after a command that changed `added` keys.
     mutating func freeHistory(added: Int) {
         var steps = min(limits.stepsPerCommand + 2 * added, limits.maximumStepsPerCommand)
-        while steps > 0, let oldest = oldestEvent() {
-            if oldest.revision > compactRevision {
+        var next = oldestEvent()
+        while steps > 0, let oldest = next {
+            if !isCompacted(oldest.revision) {
                 guard isDue(oldest.revision, oldest.time, at: lastTime) else { return }
-                compactRevision = oldest.revision
+                setCompactRevision(oldest.revision)
             }
             free(oldest)
             events.removeFirst()
             steps -= 1
+            next = oldestEvent()
+            if next?.revision == oldest.revision, agreedLevel >= .etcdAPI {
+                coordination.remove(RowKey(.writeOrder, oldest.revision.rawValue))
+            }
         }
     }
+
+    mutating func setCompactRevision(_ revision: Revision, keepsChanges: Bool = false) {
+        compactRevision = revision
+        guard keepsChanges != keepsCompactRevision else { return }
+        keepsCompactRevision = keepsChanges
+        let row = RowKey(.keepsCompactRevision)
+        if keepsChanges { coordination.set(row) } else { coordination.remove(row) }
+    }
+
+    /// The oldest revision whose changes are all retained.
+    package var firstRetainedRevision: Revision {
+        keepsCompactRevision ? compactRevision : compactRevision.next
+    }
+
+    private func isCompacted(_ revision: Revision) -> Bool { revision < firstRetainedRevision }
 
     private mutating func oldestEvent() -> Event? {
         if events.count == 0 { drainBacklog(1) }
@@ -27,14 +47,14 @@ extension Keyspace {
     /// retention limits at `time`. Applying a no-op command would free some.
     public func hasHistoryToFree(at time: WallTime) -> Bool {
         guard let oldest = events.first else { return false }
-        return oldest.revision <= compactRevision || isDue(oldest.revision, oldest.time, at: time)
+        return isCompacted(oldest.revision) || isDue(oldest.revision, oldest.time, at: time)
     }
 
     /// The revision to compact to in order to discard about half of the revision history. Nil if the history
     /// is empty or some changes have not been added to it yet.
     public var middleOfHistory: Revision? {
         guard isHistoryComplete else { return nil }
-        let first = events.firstIndex(after: compactRevision)
+        let first = events.firstIndex(after: firstRetainedRevision.previous)
         guard first < events.count else { return nil }
         return events[first + (events.count - first) / 2].revision
     }

@@ -95,6 +95,7 @@ extension Keyspace {
             free(oldest)
             events.removeFirst()
         }
-        compactRevision = revision
+        _ = coordination.removeAll(RowKey(.writeOrder))
+        setCompactRevision(revision)
     }
 }

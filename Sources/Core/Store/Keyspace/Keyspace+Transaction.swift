@@ -202,7 +202,7 @@ extension Keyspace {
 
     /// Executes the write steps in key order, because the event log requires the changes of a revision to be
     /// sorted by key.
-    private mutating func write(
+    mutating func write(
         _ steps: [Transaction.Step], into results: inout [TransactionOutcome.Result?]
     ) {
         let base = revision
@@ -228,7 +228,7 @@ extension Keyspace {
 
     /// Applies one write step of a transaction that started at revision `base`. All steps share one revision:
     /// afterwards it is `base.next` if this or an earlier step changed anything.
-    private mutating func apply(
+    mutating func apply(
         _ step: Transaction.Step, base: Revision, _ isChanged: inout Bool
     ) -> Outcome {
         revision = base

@@ -10,6 +10,8 @@ public struct Keyspace: Sendable {
     public internal(set) var revision = Revision(1)
     /// The oldest readable revision, or zero if nothing has been compacted.
     public internal(set) var compactRevision = Revision.zero
+    /// Whether the changes of ``compactRevision`` itself are kept. It is a decoded copy of a row.
+    var keepsCompactRevision = false
     /// The index of the last log entry that was applied or skipped.
     public internal(set) var appliedIndex = LogIndex.zero
     /// The term of the last log entry that was applied or skipped.

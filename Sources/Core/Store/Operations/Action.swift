@@ -10,6 +10,8 @@ package protocol Action: FieldCodable {
     /// Whether the action adds to the stored data. If so, a node that is out of space rejects it before
     /// proposing it.
     static var consumesSpace: Bool { get }
+    /// The same for an action in which that depends on the fields.
+    var consumesSpace: Bool { get }
     /// Whether the action can end leases, and therefore delete many keys.
     static var endsLeases: Bool { get }
     /// The format level that the cluster must have agreed on before the action is proposed.
@@ -36,6 +38,7 @@ package protocol Action: FieldCodable {
 
 extension Action {
     package static var consumesSpace: Bool { false }
+    package var consumesSpace: Bool { Self.consumesSpace }
     package static var endsLeases: Bool { false }
     package static var minLevel: FormatLevel { .first }
     package var requiredLevel: FormatLevel { Self.minLevel }
@@ -160,6 +163,7 @@ enum ActionTable {
         LeaseActions.all, LockActions.all, QueueActions.all, BarrierActions.all, GroupActions.all,
         TaskActions.all, JobActions.all, ParticipantActions.all, MemberActions.all, AccessActions.all,
         NamespaceActions.all, [IdentifyHistory.self, SetCacheBudget.self],
+        [ApplyRangeTransaction.self, CompactBelow.self, EditAccess.self, PublishEtcdURL.self],
     ]
     private static let all = families.flatMap { $0 }
 

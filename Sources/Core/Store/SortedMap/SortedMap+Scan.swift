@@ -190,7 +190,7 @@ extension SortedMap {
 
     /// Returns the number of elements from `start` up to but excluding `end`. It reads only the leaf sizes
     /// and the elements next to the bounds.
-    func count(from start: SearchKey, to end: SearchKey?) -> Int {
+    func count(from start: SearchKey, to end: SearchKey?, upTo limit: Int = .max) -> Int {
         unsafe withExtendedLifetime(root) {
             var cursor = unsafe Cursor(self)
             unsafe cursor.seek(atOrAfter: start)
@@ -199,7 +199,7 @@ extension SortedMap {
                 let leaf = unsafe cursor.leaf
                 let last = unsafe Self.limit(of: leaf, end)
                 unsafe total += max(0, last - cursor.slot)
-                if unsafe last < leaf.count || !cursor.nextLeaf() { break }
+                if unsafe last < leaf.count || total > limit || !cursor.nextLeaf() { break }
             }
             return total
         }

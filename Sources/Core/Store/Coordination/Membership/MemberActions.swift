@@ -147,6 +147,7 @@ extension Keyspace {
     mutating func clearMembers() {
         for member in memberList.active { setPlacement(NodePlacement(), of: member.id) }
         coordination.remove(RowKey(.members))
+        _ = coordination.removeAll(RowKey(.etcdURL))
         memberList = ClusterMembers()
     }
 }

@@ -1,0 +1,179 @@
+/// The kind of a row. The raw values are part of the checkpoint format and must never be reused.
+public enum RowKind: UInt8, Sendable {
+    /// A running timer, keyed by its number.
+    case timer = 1
+    /// A lease, keyed by id.
+    case lease = 2
+    /// A key attached to a lease, keyed by lease id and key.
+    case leasedKey = 3
+    /// A resource held under a lease, such as a lock, keyed by lease id and the key of the holder's row.
+    case leasedHold = 4
+    /// A request that waits for or holds a resource, such as a lock. The value is the key of the request's
+    /// waiter or holder row.
+    case request = 5
+    /// A lock, election or semaphore, keyed by kind and name.
+    case lock = 10
+    /// A lock's holder, keyed by lock and fencing token.
+    case lockHolder = 11
+    /// A lock's waiter, keyed by lock, priority and sequence number.
+    case lockWaiter = 12
+    /// A fencing token. The value is the key of its holder's row.
+    case lockToken = 13
+    /// The retention limits of the revision history; a single row.
+    case historyBounds = 50
+    /// The format level that all members support; a single row.
+    case agreedLevel = 51
+    /// The cluster membership; a single row.
+    case members = 52
+    /// Whether access control is enabled; a single row.
+    case access = 53
+    /// A user, keyed by name.
+    case user = 54
+    /// A role, keyed by name.
+    case role = 55
+    /// An access token, keyed by id.
+    case token = 56
+    /// A user's rate limits, keyed by user name.
+    case rateLimits = 57
+    /// A storage quota, keyed by prefix.
+    case quota = 58
+    /// The history ID (the cluster's random identity), which changes when the cluster is restored from a
+    /// backup; a single row.
+    case history = 59
+    /// The first revision after the cluster was restored from a backup; a single row.
+    case firstRevision = 49
+    /// The outcome of a request with an idempotency key, keyed by principal and key.
+    case outcome = 40
+    /// A request that was cancelled before it was applied, keyed by id.
+    case cancelled = 41
+    /// An index that orders `outcome` and `cancelled` rows by age, keyed by sequence number.
+    case outcomeAge = 42
+    /// The bookkeeping for the hourly expiry of stored request outcomes.
+    case outcomeHours = 43
+    /// A waiting request with an idempotency key, keyed by id. The value is the key of its outcome row.
+    case waitingOutcome = 44
+    /// The memory budget for idempotency records, finished tasks and finished jobs; a single row.
+    case cacheBudget = 115
+    /// The size of a large stored request outcome, keyed by sequence number.
+    case largeOutcome = 116
+    /// Hashes of the idempotency keys whose stored outcomes were evicted, keyed by row kind and hash bucket.
+    case evictedKeys = 117
+
+    /// A queue, keyed by name.
+    case queue = 20
+    /// Maps a queue's storage number (`Queue.batch`, the prefix of its message rows) to the queue's name.
+    case queueBatch = 21
+    /// A queue message, keyed by the queue's storage number (`Queue.batch`) and the message number.
+    case message = 22
+    /// A queue message's body, keyed by the queue's storage number (`Queue.batch`) and the message number.
+    case messageBody = 23
+    /// The index of queue messages that are ready for delivery, keyed by the queue's storage number
+    /// (`Queue.batch`), priority rank and message number.
+    case readyMessage = 24
+    /// Maps a deduplication id to the queue message that used it, keyed by queue number and that id.
+    case messageID = 25
+    /// A queue's deduplication ids in order of use, keyed by queue number and message number.
+    case dedupeOrder = 26
+    /// An in-flight queue message, keyed by the receiving request, the queue's storage number (`Queue.batch`)
+    /// and the message number.
+    case inFlightMessage = 27
+
+    /// A barrier, keyed by name.
+    case barrier = 30
+    /// A barrier's party, keyed by barrier name, generation and party name.
+    case barrierMember = 31
+
+    /// A task, keyed by number.
+    case task = 60
+    /// A task's payload, result or other large field, keyed by task number and field.
+    case taskPart = 61
+    /// A lane: the tasks of one kind that require the same labels, keyed by kind and labels.
+    case taskLane = 62
+    /// The index of ready tasks, keyed by lane (one task kind and label set), priority rank, due time and
+    /// task number.
+    case readyTask = 63
+    /// A dependency, keyed by the numbers of the prerequisite and the dependent task.
+    case taskDependent = 64
+    /// Maps a deduplication id to the task that used it.
+    case taskDedupe = 65
+    /// Not a real row. A key of this kind encodes the numbers of the tasks that one request claimed, and is
+    /// stored as the value of that request's `request` row.
+    case taskClaim = 66
+    /// An entry in the index of finished tasks, which is ordered by completion.
+    case finishedTask = 67
+    /// The task counts; a single row.
+    case taskCounts = 68
+    /// A worker, keyed by name.
+    case worker = 69
+    /// A task that a worker has claimed, keyed by worker name and task number.
+    case workerClaim = 70
+    /// A schedule, keyed by name.
+    case schedule = 71
+    /// The index of schedules, keyed by next due time and name.
+    case dueSchedule = 72
+    /// The timer that all schedules share; a single row.
+    case scheduleTimer = 73
+
+    /// A job, keyed by number.
+    case job = 100
+    /// A job part that has been claimed, keyed by job number and part number.
+    case jobPart = 101
+    /// A job part's payload, keyed by job number and part number.
+    case partPayload = 102
+    /// A job part that was requeued, keyed by job number and part number.
+    case returnedPart = 103
+    /// A part that only one worker has claimed, keyed by job number, claim token and part number.
+    case soleClaim = 104
+    /// An entry in the index of finished jobs, which is ordered by completion.
+    case finishedJob = 105
+    /// The job counts; a single row.
+    case jobCounts = 106
+
+    /// A participant (a registered client process), keyed by name.
+    case participant = 80
+    /// A message in a replicated inbox, keyed by inbox name and message number.
+    case loggedMessage = 81
+    /// The message count and size of a replicated inbox, keyed by inbox name.
+    case loggedInbox = 82
+
+    /// A group whose members share partitions, keyed by name.
+    case group = 90
+    /// A group's partition assignments, keyed by group name.
+    case groupAssignments = 91
+    /// A group member, keyed by group name and member name.
+    case groupMember = 92
+
+    /// The user that owns a lease, keyed by lease id.
+    case leaseOwner = 130
+    /// The user that waits for a lock, election or semaphore, keyed by the waiter's row key.
+    case waiterOwner = 131
+    /// The parent of a derived token, keyed by the derived token's id.
+    case tokenParent = 132
+    /// Maps a task kind and deduplication id to a task. Used when a task of another kind already has the same
+    /// id.
+    case kindDedupe = 133
+
+    /// A namespace, keyed by name.
+    case namespace = 121
+    /// The name of a deleted namespace.
+    case deletedNamespace = 122
+    /// The highest Raft group ID ever assigned; a single row.
+    case lastGroup = 123
+    /// In a namespace, the version of the root group's access control state that it has copied; a single row.
+    case mirroredAccess = 124
+    /// A member's zone, memory and drain state, keyed by its ID.
+    case nodePlacement = 125
+    /// The settings of automatic placement; a single row.
+    case placementSettings = 126
+    /// In a shard, its index; a single row.
+    case shardIndex = 127
+
+    /// The order of a revision's writes, keyed by revision.
+    case writeOrder = 140
+    /// Present while the changes of the compact revision are kept; a single row.
+    case keepsCompactRevision = 141
+    /// A member's URL for the etcd API, keyed by its ID.
+    case etcdURL = 142
+    /// Present if any client may manage users while authentication is disabled; a single row.
+    case openUserManagement = 143
+}

@@ -1,0 +1,192 @@
+package import Primitives
+
+/// A read of a key range that can be filtered by revision, sorted and counted.
+package struct RangeRead: Sendable, Equatable {
+    /// The raw values are part of the binary encoding.
+    package enum SortTarget: UInt8, StringEnumValue { case key, version, createRevision, modRevision, value }
+
+    package var range: KeyRange
+    /// The revision to read at; nil for the current one.
+    package var revision: Revision?
+    package var limit: Int?
+    package var sortTarget = SortTarget.key
+    package var isDescending = false
+    package var omitsValues = false
+    package var countsOnly = false
+    /// Inclusive bounds on the revisions of the returned keys. Zero means no bound.
+    package var minModRevision: Int64 = 0, maxModRevision: Int64 = 0
+    package var minCreateRevision: Int64 = 0, maxCreateRevision: Int64 = 0
+
+    package init(_ range: KeyRange) { self.range = range }
+
+    private var hasFilter: Bool {
+        minModRevision != 0 || maxModRevision != 0 || minCreateRevision != 0 || maxCreateRevision != 0
+    }
+
+    /// The maximum number of keys that must be visited to find the rows; nil if that may be all of the range.
+    package var scanLimit: Int? { countsOnly ? 0 : hasFilter || sortTarget != .key ? nil : limit }
+
+    fileprivate func includes(_ row: Row) -> Bool {
+        func isWithin(_ revision: Revision, _ minimum: Int64, _ maximum: Int64) -> Bool {
+            let number = Int64(clamping: revision.rawValue)
+            return number >= minimum && (maximum == 0 || number <= maximum)
+        }
+        return isWithin(row.modRevision, minModRevision, maxModRevision)
+            && isWithin(row.createRevision, minCreateRevision, maxCreateRevision)
+    }
+
+    /// Sorts rows that are in key order. Ties keep that order, so all replicas get the same result.
+    fileprivate func sorted(_ rows: [Row]) -> [Row] {
+        func number(_ row: Row) -> UInt64 {
+            switch sortTarget {
+            case .version: row.version
+            case .createRevision: row.createRevision.rawValue
+            default: row.modRevision.rawValue
+            }
+        }
+        func compare(_ a: Row, _ b: Row) -> Int {
+            guard sortTarget != .value else {
+                return unsafe Int(SearchKey.compare(a.record.value, b.record.value))
+            }
+            return number(a) == number(b) ? 0 : number(a) < number(b) ? -1 : 1
+        }
+        return rows.indices.sorted { a, b in
+            let order = compare(rows[a], rows[b])
+            return order == 0 ? a < b : (order < 0) != isDescending
+        }.map { rows[$0] }
+    }
+}
+
+/// The result of a ``RangeRead``.
+package struct RangeResult: Sendable, Equatable {
+    package var rows: [Row] = []
+    /// The number of keys in the range, before the filters and the limit.
+    package var count = 0
+    /// Whether the limit left out rows.
+    package var more = false
+
+    package init() {}
+}
+
+extension Array where Element == Row {
+    /// The approximate size of the rows in a response.
+    package func responseBytes(withValues: Bool = true) -> Int {
+        reduce(0) { $0 + $1.keyCount + (withValues ? $1.valueCount : 0) + 32 }
+    }
+}
+
+extension Keyspace {
+    /// Performs a read. `knownCount` saves counting the range, if the caller has that number.
+    package func read(_ read: RangeRead, knownCount: Int? = nil) -> Result<RangeResult, ReadError> {
+        if let error = readError(at: read.revision) { return .failure(error) }
+        var result = RangeResult()
+        if let key = read.range.onlyKey {
+            guard case .success(let row?) = row(key, at: read.revision) else { return .success(result) }
+            result.count = 1
+            if !read.countsOnly, read.includes(row) { result.rows = [row] }
+            return .success(result)
+        }
+        var isCounted = false
+        if !read.countsOnly {
+            let isInKeyOrder = read.sortTarget == .key
+            _ = forEach(
+                in: read.range, at: read.revision, descending: isInKeyOrder && read.isDescending,
+                withValues: !read.omitsValues
+            ) { row in
+                result.count += 1
+                guard read.includes(row) else { return true }
+                result.more = isInKeyOrder && result.rows.count == read.limit
+                if !result.more { result.rows.append(row) }
+                return !result.more
+            }
+            isCounted = !result.more
+            if !isInKeyOrder {
+                result.more = result.rows.count > read.limit ?? .max
+                result.rows = Array(read.sorted(result.rows).prefix(read.limit ?? .max))
+            }
+        }
+        if !isCounted {
+            result.count = knownCount ?? (try? countKeys(in: read.range, at: read.revision).get()) ?? 0
+        }
+        return .success(result)
+    }
+
+    /// Returns the number of current keys in a range. Counting stops soon after `limit`.
+    package func countKeys(in range: KeyRange, upTo limit: Int) -> Int {
+        guard !range.isEmpty else { return 0 }
+        return unsafe range.withSearchKeys { unsafe current.count(from: $0, to: $1, upTo: limit) }
+    }
+
+    /// Returns the number of deleted keys that a read of the past has to skip. Replicas may differ in it.
+    package func countTombstones(in range: KeyRange, upTo limit: Int) -> Int {
+        guard !range.isEmpty else { return 0 }
+        return unsafe range.withSearchKeys { unsafe deleted.count(from: $0, to: $1, upTo: limit) }
+    }
+}
+
+// MARK: - Binary encoding
+
+extension KeyRange: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        if let key = onlyKey {
+            writer.byte(0)
+            return writer.sized(key)
+        }
+        writer.byte(end == nil ? 1 : 2)
+        writer.sized(start)
+        if let end { writer.sized(end) }
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let (tag, start) = (try reader.byte(), [UInt8](try reader.sized()))
+        switch tag {
+        case 0: self = .only(start)
+        case 1: self.init(start: start, end: nil)
+        case 2: self.init(start: start, end: [UInt8](try reader.sized()))
+        default: throw .malformed
+        }
+    }
+}
+
+extension RangeRead: BinaryCodable {
+    package func encode(into writer: inout ByteWriter) {
+        writer.values(range, revision, limit.map(Int64.init), sortTarget, isDescending, omitsValues)
+        writer.values(countsOnly, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision)
+    }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        (range, revision) = (try reader.next(), try reader.next())
+        limit = try Int64?(reading: &reader).map { Int($0) }
+        guard limit ?? 1 > 0 else { throw .malformed }
+        (sortTarget, isDescending) = (try reader.next(), try reader.bool())
+        (omitsValues, countsOnly) = (try reader.bool(), try reader.bool())
+        (minModRevision, maxModRevision) = (try reader.signed(), try reader.signed())
+        (minCreateRevision, maxCreateRevision) = (try reader.signed(), try reader.signed())
+    }
+}
+
+extension Row: Equatable, BinaryCodable {
+    /// Compares the contents of two versions.
+    public static func == (a: Row, b: Row) -> Bool { a.item == b.item }
+
+    package func encode(into writer: inout ByteWriter) { item.encode(into: &writer) }
+
+    package init(reading reader: inout ByteReader) throws(ByteReaderError) {
+        let item = try Item(reading: &reader)
+        let lease = Array((item.lease ?? "").utf8)
+        guard item.key.count <= Limits.keyBytes, item.valueCount <= Limits.valueBytes,
+            lease.count <= Limits.leaseIDBytes
+        else { throw .malformed }
+        let record = unsafe item.key.withUnsafeBytes { key in
+            unsafe item.value.withUnsafeBytes { value in
+                unsafe lease.withUnsafeBytes { lease in
+                    unsafe Record.make(
+                        key: key, value: value, createRevision: item.createRevision,
+                        modRevision: item.modRevision, version: item.version, lease: lease
+                    ).takeRetainedValue()
+                }
+            }
+        }
+        self.init(record)
+    }
+}

@@ -1,0 +1,182 @@
+package import Primitives
+
+/// A transaction with the semantics of etcd's `Txn`.
+///
+/// Unlike in a ``Transaction``, comparisons and reads cover ranges, deletions may overlap and return the old
+/// values, and the order of the writes is recorded for watches.
+package struct RangeTransaction: Sendable, Equatable {
+    /// Holds if it holds for every key of the range. An empty range counts as one missing key.
+    package struct Comparison: Sendable, Equatable {
+        package enum Operand: Sendable, Equatable {
+            case version(Int64), createRevision(Int64), modRevision(Int64)
+            /// See ``LeaseNumber``.
+            case lease(Int64)
+            case value([UInt8])
+        }
+
+        package var range: KeyRange
+        package var relation: Transaction.Comparison
+        package var operand: Operand
+
+        package init(_ range: KeyRange, _ relation: Transaction.Comparison, _ operand: Operand) {
+            (self.range, self.relation, self.operand) = (range, relation, operand)
+        }
+    }
+
+    package struct Put: Sendable, Equatable {
+        package var key: [UInt8]
+        /// Nil keeps the value of the key, which must exist.
+        package var value: [UInt8]?
+        /// With `.current`, the key must exist.
+        package var lease: LeaseChoice?
+        package var returnsPrevious = false
+
+        package init(key: [UInt8], value: [UInt8]?, lease: LeaseChoice? = nil) {
+            (self.key, self.value, self.lease) = (key, value, lease)
+        }
+    }
+
+    package enum Step: Sendable, Equatable {
+        case read(RangeRead)
+        case put(Put)
+        case delete(KeyRange, returnsPrevious: Bool)
+        case transaction(RangeTransaction)
+    }
+
+    package var comparisons: [Comparison]
+    package var success: [Step]
+    package var failure: [Step]
+
+    package init(if comparisons: [Comparison] = [], then success: [Step], else failure: [Step] = []) {
+        (self.comparisons, self.success, self.failure) = (comparisons, success, failure)
+    }
+
+    /// The maximum number of steps, and of comparisons, over all branches. Fixed by the binary format.
+    package static let maxSteps = 1_024
+    /// The maximum nesting depth, including the outermost transaction. Fixed by the binary format.
+    package static let maxDepth = 16
+    /// A transaction that writes runs on every replica's event loop, so it is rejected if it visits more
+    /// keys or returns more bytes. Changing these values would make replicas diverge.
+    package static let maxVisitedKeys = 200_000, maxReturnedBytes = 64 << 20
+
+    /// Calls `body` for the steps of all branches, including nested ones.
+    package func forEachStep(_ body: (Step) -> Void) {
+        func visit(_ step: Step) {
+            body(step)
+            if case .transaction(let nested) = step { nested.forEachStep(body) }
+        }
+        success.forEach(visit)
+        failure.forEach(visit)
+    }
+
+    /// The ranges that any comparison or step reads, or may write.
+    package func forEachRange(_ body: (KeyRange, Permission) -> Void) {
+        for comparison in comparisons { body(comparison.range, .read) }
+        forEachStep { step in
+            switch step {
+            case .read(let read): body(read.range, .read)
+            case .put(let put):
+                body(.only(put.key), .write)
+                if put.returnsPrevious { body(.only(put.key), .read) }
+            case .delete(let range, let returnsPrevious):
+                body(range, .write)
+                if returnsPrevious { body(range, .read) }
+            case .transaction(let nested):
+                for comparison in nested.comparisons { body(comparison.range, .read) }
+            }
+        }
+    }
+
+    /// The permissions on keys that all branches together need.
+    package var keyPermissions: [RequiredPermission] {
+        var required: [RequiredPermission] = []
+        forEachRange { required.append(RequiredPermission($1, .kv, .all($0))) }
+        return required
+    }
+
+    package var isReadOnly: Bool {
+        var isReadOnly = true
+        forEachStep { step in
+            switch step {
+            case .put, .delete: isReadOnly = false
+            case .read, .transaction: break
+            }
+        }
+        return isReadOnly
+    }
+
+    /// The size of the keys and values of all puts.
+    package var putBytes: Int {
+        var bytes = 0
+        forEachStep { if case .put(let put) = $0 { bytes += put.key.count + (put.value?.count ?? 0) } }
+        return bytes
+    }
+}
+
+/// The result of a ``RangeTransaction``.
+package struct RangeTransactionResult: Sendable, Equatable {
+    /// The result of a step. Each revision is the store's after that step.
+    package enum Step: Sendable, Equatable {
+        case read(RangeResult, Revision)
+        case put(previous: Row?, Revision)
+        case deleted(count: Int, previous: [Row], Revision)
+        case transaction(RangeTransactionResult)
+    }
+
+    package var succeeded = true
+    package var steps: [Step] = []
+    /// The store's revision afterwards; zero in a nested result.
+    package var revision = Revision.zero
+    /// The approximate size of all returned rows; zero in a nested result.
+    package var responseBytes = 0
+}
+
+/// Applies a ``RangeTransaction``.
+package struct ApplyRangeTransaction: Action {
+    package static let code = ActionCode(140, 1), minLevel = FormatLevel.etcdAPI
+    package var transaction = RangeTransaction(then: [])
+    package init() {}
+    package init(_ transaction: RangeTransaction) { self.transaction = transaction }
+
+    package mutating func fields<F: FieldVisitor>(_ f: inout F) throws(F.Failure) {
+        try f.hidden(&transaction)
+    }
+
+    package var consumesSpace: Bool { transaction.putBytes > 0 }
+    package var storedBytes: Int { transaction.putBytes }
+
+    package func requiredPermissions(in state: Keyspace, by authorizer: Authorizer) -> [RequiredPermission]? {
+        var required = transaction.keyPermissions
+        transaction.forEachStep { step in
+            guard case .put(let put) = step, case .existing(let id)? = put.lease else { return }
+            required += state.requiredPermissions(toAttachTo: id, by: authorizer)
+        }
+        return required
+    }
+
+    package func apply(in state: inout Keyspace, for _: RequestID) throws(Rejection) -> RangeTransactionResult
+    {
+        var (result, writes) = try RangeTransactionPlanner.plan(
+            transaction, in: state, isLimited: true, maxBytes: RangeTransaction.maxReturnedBytes)
+        if !state.quotas.isEmpty, let rejection = state.quotaRejection(of: writes) { throw rejection }
+        var outcomes = [TransactionOutcome.Result?](repeating: nil, count: writes.count)
+        let before = state.revision
+        state.write(state.resolveLeases(of: writes), into: &outcomes)
+        if writes.count > 1, state.revision > before { state.recordWriteOrder(writes.compactMap(\.written)) }
+        result.revision = state.revision
+        return result
+    }
+}
+
+extension Keyspace {
+    /// Returns the result of a transaction that has no writes, unless its rows exceed `maxBytes`.
+    package func read(_ transaction: RangeTransaction, maxBytes: Int) throws(Rejection)
+        -> RangeTransactionResult
+    {
+        var result = try RangeTransactionPlanner.plan(
+            transaction, in: self, isLimited: false, maxBytes: maxBytes
+        ).result
+        result.revision = revision
+        return result
+    }
+}
